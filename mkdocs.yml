@@ -35,6 +35,7 @@ nav:
   - tutorial.md
   - Setup:
       - how-to/install.md
+      - how-to/setup.md
       - how-to/two-servers.md
       - how-to/mesh.md
       - how-to/sites.md

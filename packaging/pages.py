@@ -17,7 +17,8 @@ from argparse_manpage.manpage import Manpage
 
 from ddhcp import __version__
 from ddhcp.ctl.main import build_parser as ctl_parser
-from ddhcp.daemon.cli import build_parser as daemon_parser
+from ddhcp.daemon import cli
+from ddhcp.daemon.setup.arguments import add_commands
 from ddhcp.install import build_parser as install_parser
 from ddhcp.migrate.main import build_parser as import_parser
 from ddhcp.plan.main import build_parser as plan_parser
@@ -26,6 +27,14 @@ from ddhcp.settings.schema import ENTRIES, TABLES
 from ddhcp.settings.setting import Setting
 from ddhcp.sim.main import build_parser as sim_parser
 from ddhcp.testbed.main import build_parser as testbed_parser
+
+
+def daemon_parser() -> argparse.ArgumentParser:
+    """Return the daemon's parser with the set-up commands, which the daemon itself loads only when they are used."""
+    parser = cli.build_parser()
+    add_commands(parser)
+    return parser
+
 
 # Name, argument parser, man section (8: administration, 1: user commands) and summary.
 PROGRAMS: tuple[tuple[str, Callable[[], argparse.ArgumentParser], int, str], ...] = (

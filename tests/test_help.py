@@ -9,6 +9,7 @@ import pytest
 
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.cli import build_parser as daemon
+from ddhcp.daemon.setup.arguments import build_parser as setup
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as migrate
 from ddhcp.plan.main import build_parser as plan
@@ -27,7 +28,7 @@ def with_subcommands(parser: argparse.ArgumentParser) -> Iterator[argparse.Argum
 
 
 @pytest.mark.parametrize(
-    "build", [ctl, daemon, install, migrate, plan, sim, network_test], ids=lambda build: build.__module__
+    "build", [ctl, daemon, setup, install, migrate, plan, sim, network_test], ids=lambda build: build.__module__
 )
 def test_help_fits_a_terminal(build: Callable[[], argparse.ArgumentParser], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", str(COLUMNS))

@@ -22,8 +22,8 @@ _PACKAGED_PROGRAMS = "/usr/bin/"  # the path in the Debian package's unit
 _OTHERS_READ = 0o005
 _HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # from the service, by ProtectHome= and PrivateTmp=
 _EPILOG = """\
-Run it again after an upgrade. Then write /etc/ddhcp/lan.toml, and start it:
-  systemctl enable --now ddhcp@lan"""
+Run it again after an upgrade. To set up and start a server:
+  ddhcp init"""
 
 
 def build_parser() -> argparse.ArgumentParser:

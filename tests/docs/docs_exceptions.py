@@ -8,14 +8,17 @@ WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
 CI_BEFORE = "CI runs it before the tests"
 CI_AFTER = "CI runs it after the tests"
 ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
-ENGINE = "it needs a container engine; tests/packaging/test_platforms.py runs what the container runs"
+ENGINE = "tests/packaging/test_container.py runs the compose file with Podman"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
+JOINS = "it needs a second host; tests/netns/test_setup.py joins one"
 TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
 NOT_RUN = {
     "ssh NODE ddhcpctl key import < /etc/ddhcp/swarm.key": SECOND_HOST,
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
+    "ddhcp join 192.168.1.2 ddhcp1.TOKEN": JOINS,
+    "ssh NODE ddhcp join 192.168.1.2 < /root/join.token": JOINS,
     "make test": RECURSIVE,
     "make test-all": RECURSIVE,
     "make check": RECURSIVE,
@@ -57,7 +60,6 @@ NOT_RUN = {
     f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{WHEEL_FILE}[http]'": WHEEL,
     "ddhcp-install": WHEEL,
     'apt install ./dist/ddhcp_*_"$(dpkg --print-architecture)".deb': WHEEL,
-    'pipx install "$(ls dist/ddhcp-*manylinux*.whl)[http]"': WHEEL,
     "docker compose -f packaging/container/compose.yaml up --detach --build": ENGINE,
     "docker compose -f packaging/container/compose.yaml exec ddhcp ddhcpctl status": ENGINE,
     "echo 'src-link ddhcp /path/to/ddhcp/packaging' >> feeds.conf": ROUTER,

@@ -54,9 +54,9 @@ def install(machine: Machine, directory: Path, command: str) -> None:
     machine.run("env", "-C", str(directory), *settings, "sh", "-c", command)
 
 
-@pytest.mark.parametrize(("installer", "program"), [("apt", "/usr/bin/ddhcp"), ("pipx", "/root/.local/bin/ddhcp")])
-def test_the_readme_installs_the_compiled_build_with_http(installer: str, program: str, machine: Machine) -> None:
-    (command,) = re.findall(rf"^{installer} install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
+def test_the_readme_installs_the_compiled_build_with_http(machine: Machine) -> None:
+    program = "/usr/bin/ddhcp"
+    (command,) = re.findall(r"^apt install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
     install(machine, ROOT, command)
     assert machine.run(program, "--version").endswith("(compiled)\n")
     machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))

@@ -16,14 +16,17 @@ from ..core import Pool
 from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
 from ..settings.options import parse_option
 from ..settings.value_types import BadValue, ListOf, ValueType
-from ..store.location import find_store
+from ..store.location import SYSTEM_STORES, find_store
 
+SETUP_COMMANDS = ("init", "join")
 _LEVELS = ("warning", "info", "debug")
 
 _DESCRIPTION = (
     "A highly available, distributed DHCPv4 server. Servers share the address pool\n"
     "and replicate leases over the server interface, so a client keeps its address\n"
-    "when its server fails or when it roams to another one."
+    "when its server fails or when it roams to another one.\n\n"
+    "To set up a service with a key and a dashboard, run `ddhcp init` on the first\n"
+    "server. It prints the `ddhcp join` command for the others. Both take --help."
 )
 
 _EXAMPLES = (
@@ -99,14 +102,14 @@ class Invocation:
         return settings
 
 
-class _Parser(argparse.ArgumentParser):
+class Parser(argparse.ArgumentParser):
     """An argument parser with one-line error messages."""
 
     def error(self, message: str) -> NoReturn:
         raise StartError(f"{message}; ddhcp -h shows the usage")
 
 
-def _argument_type(kind: ValueType[object]) -> Callable[[str], object]:
+def argument_type(kind: ValueType[object]) -> Callable[[str], object]:
     """Adapt a value type to an argparse ``type`` callable."""
     item = kind.item if isinstance(kind, ListOf) else kind
 
@@ -146,7 +149,7 @@ def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
     if "(default" not in text:
         text += f" (default {_default_text(setting)})"
     group.add_argument(
-        *setting.flags, dest=setting.key, metavar=setting.kind.metavar, type=_argument_type(setting.kind),
+        *setting.flags, dest=setting.key, metavar=setting.kind.metavar, type=argument_type(setting.kind),
         action="append" if isinstance(setting.kind, ListOf) else "store", default=argparse.SUPPRESS,
         help=text.replace("%", "%%"),
     )  # fmt: skip
@@ -154,7 +157,7 @@ def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
 
 def build_parser() -> argparse.ArgumentParser:
     """The parser of the daemon's command line."""
-    parser = _Parser(
+    parser = Parser(
         prog="ddhcp", description=_DESCRIPTION, epilog=_EXAMPLES, add_help=False, allow_abbrev=False,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )  # fmt: skip
@@ -245,7 +248,7 @@ def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:
     if runtime := os.environ.get(RUNTIME_DIR_VARIABLE):
         directory = Path(runtime)
     elif os.geteuid() == 0:
-        directory = Path("/var/lib/ddhcp")
+        directory = SYSTEM_STORES
     else:
         directory = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "ddhcp"
     return find_store(directory, server_interface, pool)

@@ -24,7 +24,7 @@ from ..settings.names import DDNS_KEY_FILE, publishes_names
 from ..store.database import MemoryStore, SqliteStore
 from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
-from .cli import Invocation, default_store_path, parse
+from .cli import SETUP_COMMANDS, Invocation, default_store_path, parse
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
 from .links.client_link import open_at_start
@@ -37,6 +37,7 @@ from .loop import Loop
 from .process.daemonize import Daemonizer, PidFile
 from .process.privileges import Identity, create_directories, drop_privileges, find_identity
 from .process.sd_notify import ServiceManager
+from .process.start_notes import report_start
 from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
 from .shared_config.overlay import Build
@@ -52,7 +53,12 @@ _DEFAULT_PID_FILE = "ddhcp.pid"
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the daemon; returns the exit status."""
     background: Daemonizer | None = None
+    arguments = sys.argv[1:] if arguments is None else arguments
     try:
+        if arguments and arguments[0] in SETUP_COMMANDS:
+            from .setup import commands  # lazy, for faster startup
+
+            return commands.main(arguments)
         invocation = parse(arguments)
         settings = invocation.settings()
         if invocation.action != "run":
@@ -145,6 +151,7 @@ def _run(
         for interface in clients:
             loop.adopt_client(open_at_start(interface))
         loop.install_signal_handlers()
+        report_start(settings, control, store, log)
         log.write(
             logging.INFO,
             "started",

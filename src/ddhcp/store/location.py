@@ -1,14 +1,21 @@
-"""Find the default lease store, including one that an earlier version named after its pool."""
+"""Find and move lease stores in their standard places, also those that earlier versions named after their pool."""
 
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
 import re
 import sqlite3
+from collections.abc import Iterator
 from pathlib import Path
 
+from ..console.errors import StartError
 from ..core.pool import Pool
+from ..settings import Settings, load, schema
+
+SYSTEM_STORES = Path("/var/lib/ddhcp")
+SERVICE_CONFIGURATIONS = Path("/etc/ddhcp")
 
 
 def find_store(directory: Path, name: str, pool: Pool | None) -> Path:
@@ -49,3 +56,87 @@ def stored_pool(path: Path) -> Pool | None:
             return Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone())
     except (sqlite3.Error, ValueError, TypeError):
         return None
+
+
+def leased_span(path: Path) -> tuple[int, ...]:
+    """Return the lowest and the highest address with a lease in the database; nothing if it has none or on failure."""
+    try:
+        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
+            span = db.execute("select min(address), max(address) from lease").fetchone()
+    except sqlite3.Error:
+        return ()
+    return tuple(each for each in span if isinstance(each, int) and 0 <= each <= 0xFFFFFFFF)
+
+
+def service_store(name: str) -> Path:
+    """Return the store of the unit ``ddhcp@name``."""
+    return SYSTEM_STORES / name / "leases.sqlite"
+
+
+def default_stores() -> list[Path]:
+    """Return the stores of daemons that root started without ``--store``, the most recently written first."""
+    return sorted({each.resolve() for each in SYSTEM_STORES.glob("*.sqlite")}, key=_written_at, reverse=True)
+
+
+def services_on(interface: str) -> list[str]:
+    """Return each NAME whose /etc/ddhcp/NAME.toml has this client interface."""
+    return [name for name, settings in _services() if interface in settings[schema.CLIENT_INTERFACES]]
+
+
+def other_stores(store: Path, server_interface: str) -> list[Path]:
+    """If ``store`` is in a standard place, return the stores of the same interface in the other standard places."""
+    if not store.is_relative_to(SYSTEM_STORES):
+        return []
+    places = [find_store(SYSTEM_STORES, server_interface, None)]
+    if store.parent == SYSTEM_STORES:  # several services may share a server interface on purpose
+        places += [
+            service_store(name) for name, each in _services() if each[schema.SERVER_INTERFACE] == server_interface
+        ]
+    return [path for path in places if path != store and os.path.exists(path)]
+
+
+def _services() -> Iterator[tuple[str, Settings]]:
+    for path in sorted(SERVICE_CONFIGURATIONS.glob("*.toml")):
+        with contextlib.suppress(StartError):
+            yield path.stem, load(path)
+
+
+def is_in_use(store: Path) -> bool:
+    """Return whether a daemon holds the store's lock."""
+    try:
+        with open(f"{store}.lock", "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except FileNotFoundError:
+        pass
+    return False
+
+
+def move_store(source: Path, target: Path) -> None:
+    """Move a store that is not in use, with the files beside it, and give them to the owner of the new directory.
+
+    The database appears last and is removed first, so an interruption leaves a whole store. Raises OSError.
+    """
+    import shutil  # lazy, for faster startup
+
+    with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(source)) as db:
+        db.execute("pragma wal_checkpoint(truncate)")
+    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    owner = target.parent.stat()
+    beside = [each for each in source.parent.iterdir() if re.fullmatch(rf"{re.escape(source.name)}[.-].+", each.name)]
+    for file in (*beside, source):
+        temporary = target.with_name(".moving")
+        shutil.copy2(file, temporary)
+        os.chown(temporary, owner.st_uid, owner.st_gid)
+        with temporary.open("rb") as copy:
+            os.fsync(copy.fileno())
+        temporary.replace(target.with_name(target.name + file.name.removeprefix(source.name)))
+    directory = os.open(target.parent, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+    links = [each for each in source.parent.glob("*.sqlite") if each.is_symlink() and each.resolve() == source]
+    for file in (source, *beside, *links):
+        file.unlink()

@@ -1,2 +1,3 @@
 ddhcp --help
 make help
+ddhcp init --yes

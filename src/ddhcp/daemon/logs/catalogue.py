@@ -315,6 +315,11 @@ EVENTS: tuple[LogEvent, ...] = (
         "Check the disk.",
         set_aside="new name of the file",
     ),
+    _event(
+        "store-elsewhere", _W, "Another lease store of the same interface exists. Its leases are not used.",
+        "Stop the daemon, and move that file and those beside it over this store, or remove them if they are outdated.",
+        store="the store in use", other="the other store",
+    ),
     _event("store-rows-skipped", _W, "Invalid rows in the lease store were skipped.", rows="number of rows"),
     _event(
         "store-begun-anew", _E,

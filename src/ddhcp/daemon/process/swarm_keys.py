@@ -24,11 +24,16 @@ def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
     All keys verify, and the last by name signs. Dot files and names ending in a tilde are ignored.
     """
     names = _names(path)
-    keys = {name: _read(name) for name in names}
+    keys = {name: Key.derive(_read(name)) for name in names}
     try:
         return KeyRing(keys[names[-1]], tuple(keys.values()), is_mixed)
     except ValueError as error:
         raise StartError(f"keys in {path}: {error}; remove one of them") from None
+
+
+def signing_secret(path: Path) -> bytes:
+    """Return the text of the key that signs, from a file or directory. Raises :class:`StartError`."""
+    return _read(_names(path)[-1])
 
 
 def _names(path: Path) -> list[Path]:
@@ -45,7 +50,7 @@ def _names(path: Path) -> list[Path]:
     return names
 
 
-def _read(path: Path) -> Key:
+def _read(path: Path) -> bytes:
     content, status = read_secret(path, "key file", _MAKE, MAX_KEY_FILE_BYTES)
     if status.st_mode & stat.S_IWGRP:
         mode = stat.filemode(status.st_mode)
@@ -61,4 +66,4 @@ def _read(path: Path) -> Key:
         raise StartError(
             f"key file {path} holds {len(material)} bytes, a key has {MIN_KEY_BYTES} or more; {creation_hint(_MAKE)}"
         )
-    return Key.derive(material)
+    return material

@@ -1,0 +1,36 @@
+"""What the operator is told at the start: where status and dashboard are, and about leases in another store."""
+
+from __future__ import annotations
+
+import logging
+import shlex
+import sys
+from pathlib import Path
+
+from ...control_protocol.protocol import default_socket_path
+from ...settings import Settings, schema
+from ...settings.listen_address import parse_listen
+from ...store.location import other_stores
+from ..logs.event_log import EventLog
+
+
+def report_start(settings: Settings, control: Path, store: Path | None, log: EventLog) -> None:
+    """Name other stores of the same interface. Before going to the background, say how to reach the daemon."""
+    is_background = settings[schema.DAEMONIZE]
+    for other in other_stores(store, settings[schema.SERVER_INTERFACE]) if store is not None else ():
+        log.write(logging.WARNING, "store-elsewhere", {"store": str(store), "other": str(other)})
+        if is_background:
+            advice = f"to use it instead of {store}, add --store {other}"
+            print(f"ddhcp: warning: {other} has leases of the same interface; {advice}", file=sys.stderr)
+    if is_background:
+        ctl = "ddhcpctl" if control == default_socket_path() else f"ddhcpctl -C {shlex.quote(str(control))}"
+        print(f"Status     {ctl} status\nDashboard  {_dashboard(settings)}", flush=True)
+
+
+def _dashboard(settings: Settings) -> str:
+    listen = settings[schema.HTTP_LISTEN]
+    if listen is None:
+        return "off; --http 8067 turns it on"
+    address = parse_listen(listen)
+    place = str(address) if address.path is not None else f"http://{address}/"
+    return place if settings[schema.HTTP_TOKEN_FILE] else f"{place} (read-only without --http-token-file)"

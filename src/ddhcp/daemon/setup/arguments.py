@@ -1,0 +1,117 @@
+"""The command lines of ``ddhcp init`` and ``ddhcp join``."""
+
+from __future__ import annotations
+
+import argparse
+import re
+
+from ...settings import dhcp, names, schema
+from ...settings.addresses import ADDRESS, RANGE
+from ...settings.value_types import INTERFACE
+from ..cli import Parser, argument_type
+from .first_policy import DEFAULT_LEASE_TIME
+
+DASHBOARD_PORT = 8067
+
+_INIT = """\
+Set up and start the first server: configuration, key, token and service.
+On a terminal it asks for what is not given. It takes over the leases and the
+policy of an earlier ddhcp on the interface. Run it again to see the
+dashboard's address and the command for further servers."""
+_INIT_EXAMPLES = """\
+examples:
+  ddhcp init
+  ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199"""
+_JOIN = """\
+Set up and start a further server. It serves no client until it has the
+shared configuration. `ddhcp init` on the first server prints this command."""
+_JOIN_EXAMPLES = """\
+examples:
+  ddhcp join 192.168.1.2 TOKEN
+  keep the token out of the shell's history and the process list:
+    ddhcp join 192.168.1.2                      asks for it
+    ddhcp join 192.168.1.2 --token-file FILE"""
+_STATUS = "\n\nExit status: 0 serving, 1 started but not serving yet, 2 failed."
+
+
+def build_parser() -> argparse.ArgumentParser:
+    """Build the parser of both commands."""
+    parser = Parser(prog="ddhcp")
+    add_commands(parser)
+    return parser
+
+
+def add_commands(parser: argparse.ArgumentParser) -> None:
+    """Add ``init`` and ``join`` to a parser."""
+    commands = parser.add_subparsers(dest="command", title="commands", prog="ddhcp")
+    init, join = (
+        commands.add_parser(
+            name, help=summary, description=description, epilog=examples + _STATUS, allow_abbrev=False,
+            formatter_class=argparse.RawDescriptionHelpFormatter,
+        )
+        for name, summary, description, examples in (
+            ("init", "set up and start the first server", _INIT, _INIT_EXAMPLES),
+            ("join", "set up and start a further server", _JOIN, _JOIN_EXAMPLES),
+        )
+    )  # fmt: skip
+    join.add_argument("server", metavar="SERVER", help="address or host name of a running server")
+    join.add_argument("token", metavar="TOKEN", nargs="?", help="the join token (default: read from standard input)")
+    join.add_argument("--token-file", metavar="FILE", help="read the join token from FILE")
+    join.add_argument(
+        "--timeout", metavar="SECONDS", type=float, default=30.0,
+        help="how long to wait for the shared configuration (default 30)",
+    )  # fmt: skip
+    for command, default_range in ((init, ".100 to .249 of a /24"), (join, "none; only for a network of its own")):
+        command.add_argument(
+            "-c", "--client-interface", metavar="IFACE", type=argument_type(INTERFACE),
+            help="interface to serve (default: the only one with an IPv4 network)",
+        )  # fmt: skip
+        command.add_argument(
+            "-i", "--server-interface", metavar="IFACE", type=argument_type(INTERFACE),
+            help="interface for traffic between servers (default: the same)",
+        )  # fmt: skip
+        command.add_argument(
+            "--range", metavar="FIRST-LAST", type=argument_type(RANGE), action="append",
+            help=f"addresses to lease; repeatable (default: {default_range})",
+        )  # fmt: skip
+    for flag, what in (("--router", "router"), ("--dns", "DNS server")):
+        init.add_argument(
+            flag, metavar="ADDRESS", type=addresses, action="extend",
+            help=f"{what} for clients; repeatable (default: this machine's)",
+        )  # fmt: skip
+    init.add_argument(
+        "--lease-time", metavar="TIME", type=_lease_time, help=f"lease time (default {DEFAULT_LEASE_TIME})"
+    )
+    for command in (init, join):
+        command.add_argument(
+            "--http", metavar="ADDRESS:PORT", type=argument_type(schema.HTTP_LISTEN.kind),
+            help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT})",
+        )  # fmt: skip
+        command.add_argument(
+            "--domain", metavar="DOMAIN", type=argument_type(names.DOMAIN.kind),
+            help=f"answer DNS queries for NAME.DOMAIN of the clients, on port {names.SUGGESTED_PORT}",
+        )  # fmt: skip
+        command.add_argument(
+            "--instance", metavar="NAME", type=_instance, default="lan",
+            help="use /etc/ddhcp/NAME.toml and the unit ddhcp@NAME (default lan)",
+        )  # fmt: skip
+        command.add_argument("-y", "--yes", action="store_true", help="ask nothing, use the defaults")
+        command.add_argument("--json", action="store_true", help="print the result as JSON, and ask nothing")
+
+
+def addresses(text: str) -> list[object]:
+    """Parse IPv4 addresses that are separated by commas or spaces."""
+    return [argument_type(ADDRESS)(word) for word in text.replace(",", " ").split()]
+
+
+def _lease_time(text: str) -> str:
+    argument_type(dhcp.GLOBAL_LEASE_TIME.kind)(text)
+    return text
+
+
+def _instance(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,31}", text) or text == "names":  # /run/ddhcp/names is taken
+        raise argparse.ArgumentTypeError(
+            f'{text!r} cannot be used; write up to 32 letters, digits and dashes, as "lan"'
+        )
+    return text

@@ -1,0 +1,329 @@
+"""The steps of ``ddhcp init`` and ``ddhcp join``.
+
+Both check everything before they write or stop anything. The file ``Instance.unfinished`` is written first and removed
+last, so a run that was interrupted or failed can be repeated, also with other arguments.
+"""
+
+from __future__ import annotations
+
+import argparse
+import getpass
+import json
+import os
+import secrets
+import socket
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from importlib.util import find_spec
+from ipaddress import IPv4Address, ip_address
+from pathlib import Path
+from typing import Any
+
+from ...console.errors import StartError
+from ...ctl.connection import CtlError
+from ...ctl.daemon_client import Object
+from ...settings import Settings, combine, load, names, parse, schema
+from ...settings.addresses import RANGE, AddressRange
+from ...settings.value_types import toml
+from ...store.location import leased_span
+from ..api.health import FAILING
+from ..http.service import require_libraries
+from ..links.interfaces import interface_with_address
+from ..process.swarm_keys import signing_secret
+from . import first_policy, join_token, summary
+from .arguments import DASHBOARD_PORT, addresses, build_parser
+from .dialogue import Dialogue
+from .host import Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
+from .instance import Instance, provide_unit, write_file
+from .other_servers import find_dhcp_servers
+from .predecessor import Predecessor, find_predecessor
+
+READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
+_POLL_S = 0.2
+_KEY_BYTES = 32
+_EXIT_INTERRUPTED = 130
+_HEADER = """\
+# The settings of this server alone; see ddhcp.toml(5). Ranges, options and
+# reservations are in the shared configuration: ddhcpctl config show
+"""
+_FIRST_RUN_ONLY = ("client_interface", "server_interface", "range", "router", "dns", "lease_time", "http", "domain")
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run ``ddhcp init`` or ``ddhcp join``, and return the exit status. Raises :class:`StartError` or OSError."""
+    join_token.hide_from_process_list()
+    options = build_parser().parse_args(arguments)
+    if os.geteuid() != 0:
+        raise StartError(f"{options.command} writes to /etc/ddhcp and starts a service; run it as root")
+    try:
+        return _Setup(options).run()
+    except CtlError as error:
+        raise StartError(str(error)) from None
+    except (KeyboardInterrupt, EOFError):
+        print("\nddhcp: interrupted; run the command again to finish", file=sys.stderr)
+        return _EXIT_INTERRUPTED
+
+
+class _Setup:
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._options = options
+        self._is_join = options.command == "join"
+        self._instance = Instance(options.instance)
+        self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
+
+    def run(self) -> int:
+        instance = self._instance
+        secret = self._read_token() if self._is_join else None
+        if self._is_set_up():
+            self._confirm_unchanged(secret)
+            has_unit = provide_unit()
+        else:
+            has_unit = self._prepare(secret)
+        instance.start(has_unit=has_unit)
+        settings = load(instance.config)
+        link = read_link(settings[schema.CLIENT_INTERFACES][0])
+        status = self._finish(link)
+        result = summary.collect(instance, settings, link, status, has_unit=has_unit)
+        if self._options.json:
+            print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
+        else:
+            print(summary.text(result, with_join_command=not self._is_join))
+        return 0 if result["serving"] else 1
+
+    # --- a second run -----------------------------------------------------------------------------
+
+    def _is_set_up(self) -> bool:
+        instance = self._instance
+        if instance.unfinished.exists():  # a join that timed out may have succeeded since
+            status = instance.status()
+            return status is not None and not summary.lacks_policy(status) and not instance.unfinished.read_bytes()
+        return instance.config.exists() and load(instance.config)[schema.WAIT_FOR_POLICY]
+
+    def _confirm_unchanged(self, secret: bytes | None) -> None:
+        instance, key_file = self._instance, load(self._instance.config)[schema.KEY_FILE]
+        if key_file is None:
+            raise StartError(f"{instance.config} names no swarm.key-file; add it, or remove swarm.wait-for-policy")
+        if secret is not None and secret != signing_secret(Path(key_file)):
+            raise StartError(
+                "this server belongs to a swarm with another key; to discard its leases and policy, run:\n"
+                f"  ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
+            )
+        self._dialogue.say(f"This server is set up already, in {instance.config}.")
+        if given := [name for name in _FIRST_RUN_ONLY if getattr(self._options, name, None)]:
+            flags = ", ".join(f"--{name.replace('_', '-')}" for name in given)
+            self._dialogue.say(f"Not applied again: {flags}. Edit that file, or use the dashboard or ddhcpctl config.")
+
+    # --- before the start -------------------------------------------------------------------------
+
+    def _read_token(self) -> bytes:
+        token, file = self._options.token, self._options.token_file
+        if token and file:
+            raise StartError("give the token or --token-file, not both")
+        if token not in (None, "-"):
+            return join_token.decode(token)
+        if file is None and sys.stdin.isatty():
+            return join_token.decode(getpass.getpass("Join token: "))
+        with sys.stdin.buffer if file in (None, "-") else open(file, "rb") as source:
+            return join_token.decode(source.read(join_token.MAX_TOKEN_BYTES).decode(errors="replace"))
+
+    def _prepare(self, secret: bytes | None) -> bool:
+        """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
+        instance, dialogue = self._instance, self._dialogue
+        nearby = self._interface_towards_server() if self._is_join else None
+        link = self._choose_link(nearby)
+        first_policy.require_within(link.network, self._options.range or (), getattr(self._options, "router", ()) or ())
+        earlier = find_predecessor(instance, link)
+        if earlier.peers and not self._is_join:
+            raise StartError(
+                f"the running ddhcp has peers ({', '.join(earlier.peers[:4])}), which a new key would cut off; stop "
+                "them, run this again, and then `ddhcp join` on each"
+            )
+        policy = "" if self._is_join else self._choose_policy(link, earlier)
+        local = self._local_settings(link, earlier, nearby)
+        config = _HEADER + "".join(f"{key} = {toml(value)}\n" for key, value in local.items())
+        combine(parse(config.encode(), str(instance.config)), Settings())
+        self._warn_about_link(link)
+
+        has_unit = provide_unit()  # first, because the files belong to the unit's group
+        if instance.config.exists() and not instance.unfinished.exists():
+            write_file(instance.file("toml.old"), instance.config.read_bytes())
+            dialogue.say(f"Converting {instance.config}; the original is {instance.file('toml.old')}.")
+        write_file(instance.unfinished, policy.encode())
+        self._write_secrets(local, secret)
+        earlier.hand_over(instance)
+        if earlier.daemon is not None and earlier.daemon.path != instance.daemon.path:
+            dialogue.say(f"Stopped the earlier ddhcp. If it had flags such as a hook, add them to {instance.config}.")
+        if earlier.store not in (None, instance.store):
+            dialogue.say(f"Took over the leases and reservations of {earlier.store}.")
+        write_file(instance.config, config.encode())
+        return has_unit
+
+    def _interface_towards_server(self) -> str | None:
+        """Return the interface that shares a link with the server to join, if any."""
+        server = self._options.server
+        try:
+            found = sorted(
+                {ip_address(each[4][0]) for each in socket.getaddrinfo(server, None)}, key=lambda x: x.version
+            )
+        except (OSError, UnicodeError):
+            raise StartError(
+                "SERVER is neither an address nor a known host name; write: ddhcp join SERVER TOKEN"
+            ) from None
+        if interface_with_address(found[0].packed) is not None:
+            raise StartError(f"{server} is this machine; run `ddhcp join` on the further server")
+        return interface_on_link_with(found[0]) if isinstance(found[0], IPv4Address) else None
+
+    def _choose_link(self, nearby: str | None) -> Link:
+        config = self._instance.config
+        configured = load(config) if config.exists() else Settings()
+        listed = configured[schema.CLIENT_INTERFACES] if configured.is_given(schema.CLIENT_INTERFACES) else ()
+        if name := self._options.client_interface or next(iter(listed), nearby):
+            return read_link(name)
+        links = [read_link(each.name) for each in candidate_interfaces()]
+        if not links:
+            raise StartError("no interface has carrier and an IPv4 network; give one a static address first")
+        if len(links) == 1:
+            return links[0]
+        # No guess: on a router the default route leads to the provider's network.
+        choices = ", ".join(f"{each.interface.name} ({each.address})" for each in links)
+        if not self._dialogue.is_interactive:
+            raise StartError(f"name the interface to serve with -c: {choices}")
+        self._dialogue.say(f"This machine has {choices}.")
+        return self._dialogue.ask("Interface to serve", "", read_link)
+
+    def _choose_policy(self, link: Link, earlier: Predecessor) -> str:
+        options, ask = self._options, self._dialogue.ask
+        ranges, routers, servers, lease_time = options.range, options.router, options.dns, options.lease_time
+
+        def read_range(text: str) -> list[AddressRange]:
+            first_policy.require_within(link.network, found := [RANGE.parse(text)], ())
+            return found
+
+        def read_routers(text: str) -> list[Any]:
+            found: list[Any] = addresses(text)
+            first_policy.require_within(link.network, (), found)
+            return found
+
+        if first_policy.is_blank(earlier.policy):
+            self._dialogue.say(f"Setting up DHCP for {link.network} on {link.interface.name}.")
+            usual = first_policy.default_range(link.network, leased_span(earlier.store) if earlier.store else ())
+            ranges = ranges or ask("Addresses to lease", str(usual), read_range)
+            routers = routers or ask("Router", ", ".join(map(str, link.routers)), read_routers)
+            servers = servers or ask("DNS servers", ", ".join(map(str, link.dns_servers or routers)), addresses)
+            lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
+            if not routers:
+                self._dialogue.warn("clients get no router. To name one: ddhcpctl config set router=ADDRESS")
+        values = {
+            first_policy.ROUTERS: [str(each) for each in routers or ()],
+            first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
+            first_policy.LEASE_TIME: lease_time,
+        }
+        return first_policy.compose(earlier.policy, link.network, ranges or (), {k: v for k, v in values.items() if v})
+
+    def _local_settings(self, link: Link, earlier: Predecessor, nearby: str | None) -> dict[str, object]:
+        """Return the configuration file's values by key: defaults, then the earlier file's, then the flags."""
+        instance, options = self._instance, self._options
+        values: dict[str, object] = {
+            schema.CLIENT_INTERFACES.key: [link.interface.name],
+            schema.SERVER_INTERFACE.key: nearby or link.interface.name,
+            schema.KEY_FILE.key: str(instance.file("key")),
+        }
+        try:
+            require_libraries()
+            values[schema.HTTP_LISTEN.key] = f"{link.address.ip}:{DASHBOARD_PORT}"
+            values[schema.HTTP_TOKEN_FILE.key] = str(instance.file("token"))
+        except StartError as error:
+            self._dialogue.warn(f"there is no dashboard: {error}")
+        values |= earlier.settings
+        values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
+        domain = self._choose_domain(earlier)
+        chosen = {
+            schema.CLIENT_INTERFACES.key: options.client_interface and [options.client_interface],
+            schema.SERVER_INTERFACE.key: options.server_interface,
+            schema.HTTP_LISTEN.key: options.http,
+            names.DOMAIN.key: domain,
+            names.LISTEN.key: domain and values.get(names.LISTEN.key, f"{link.address.ip}:{names.SUGGESTED_PORT}"),
+            schema.KEY_FILE.key: self._is_join and str(instance.file("key")),
+            schema.WAIT_FOR_POLICY.key: True,
+            # As in the unit, so that a start without systemd finds the same leases.
+            schema.STORE_PATH.key: str(instance.store),
+            schema.CONTROL_SOCKET.key: str(instance.daemon.path),
+        }
+        return values | {key: value for key, value in chosen.items() if value}
+
+    def _choose_domain(self, earlier: Predecessor) -> str | None:
+        domain: str | None = self._options.domain
+        if find_spec("dns") is None:
+            if domain:
+                raise StartError("--domain needs dnspython; install python3-dnspython, or the extra ddhcp[dns]")
+        elif not domain and not self._is_join and names.LISTEN.key not in earlier.settings:
+            question = "Answer DNS queries for the clients' names in a domain, such as home.arpa"
+            domain = self._dialogue.ask(question, "", lambda text: names.DOMAIN.kind.parse(text) if text else None)
+        return domain
+
+    def _warn_about_link(self, link: Link) -> None:
+        dialogue, name = self._dialogue, link.interface.name
+        if has_dynamic_address(link.interface):
+            dialogue.warn(f"{link.address.ip} on {name} seems to come from DHCP. A server needs a static address.")
+        if self._is_join:  # the other servers of the swarm would answer
+            return
+        dialogue.say(f"Looking for other DHCP servers on {name} ...")
+        if servers := find_dhcp_servers(link.interface):
+            dialogue.warn(
+                f"another DHCP server answers on {name}: {', '.join(map(str, servers))}. Switch it off, or both may "
+                "lease the same address. If it is ddhcp, run `ddhcp init` there, and here the command that it prints."
+            )
+            dialogue.confirm("Start anyway?")
+
+    def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:
+        key_file, token_file = Path(str(local[schema.KEY_FILE.key])), self._instance.file("token")
+        is_new = secret is not None or not key_file.exists()
+        if is_new:
+            write_file(key_file, (secret or secrets.token_urlsafe(_KEY_BYTES).encode()) + b"\n")
+        if local.get(schema.HTTP_TOKEN_FILE.key) == str(token_file) and (is_new or not token_file.exists()):
+            write_file(token_file, f"{join_token.dashboard_token(signing_secret(key_file))}\n".encode())
+
+    # --- after the start --------------------------------------------------------------------------
+
+    def _finish(self, link: Link) -> Object:
+        """Apply or await the policy, and return the status once the server is ready or the time is up."""
+        instance = self._instance
+        if instance.unfinished.exists():
+            if policy := instance.unfinished.read_text():
+                instance.daemon.ask("config-apply", toml=policy, source="ddhcp init")
+            else:
+                self._dialogue.say("Waiting for the shared configuration ...")
+                timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)
+                if not self._has_policy(status := self._wait(self._has_policy, timeout_s)):
+                    self._dialogue.warn(
+                        "no server has answered. Check that the first one runs, that the token is its own, and that "
+                        "both firewalls let UDP ports 1234 and 1235 pass. This server keeps trying."
+                    )
+                    return status
+            self._add_own_network(link)
+            instance.unfinished.unlink()
+        return self._wait(lambda status: not status["learning"] and status["health"] != FAILING, READY_TIMEOUT_S)
+
+    def _has_policy(self, status: Object) -> bool:
+        return not summary.lacks_policy(status) or "[[subnet]]" in self._instance.daemon.ask("config-show")["toml"]
+
+    def _add_own_network(self, link: Link) -> None:
+        """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
+        daemon, ranges = self._instance.daemon, self._options.range
+        if not summary.lacks_policy(daemon.ask("status")):
+            if ranges and self._is_join:
+                self._dialogue.warn(f"--range was not applied: the shared configuration has {link.network} already.")
+            return
+        fields: dict[str, object] = {"network": str(link.network), "routers": [str(each) for each in link.routers]}
+        fields |= {"ranges": [str(each) for each in ranges]} if ranges else {"reservations-only": True}
+        subnet = "".join(f"{key} = {toml(value)}\n" for key, value in fields.items())
+        daemon.ask("config-apply", toml=f"{daemon.ask('config-show')['toml']}\n[[subnet]]\n{subnet}", source="ddhcp")
+        served = "" if ranges else " Only reserved and relayed clients are served there."
+        self._dialogue.say(f"Added the subnet {link.network} to the shared configuration.{served}")
+
+    def _wait(self, condition: Callable[[Object], bool], timeout_s: float) -> Object:
+        until = time.monotonic() + timeout_s
+        while not condition(status := self._instance.daemon.ask("status")) and time.monotonic() < until:
+            time.sleep(_POLL_S)
+        return status

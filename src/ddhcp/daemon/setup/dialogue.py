@@ -1,0 +1,50 @@
+"""Questions, progress and warnings of the set-up commands. They go to standard error; the result does not."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import textwrap
+from collections.abc import Callable
+from typing import TypeVar
+
+from ...console.errors import StartError
+
+T = TypeVar("T")
+_COLUMNS = 79
+
+
+class Dialogue:
+    """Talks to the operator. Unless ``is_interactive``, every question gets its default."""
+
+    def __init__(self, *, is_interactive: bool) -> None:
+        self.is_interactive = is_interactive
+        self.warnings: list[str] = []
+
+    def say(self, text: str) -> None:
+        """Report a step."""
+        print(textwrap.fill(text, _COLUMNS, break_on_hyphens=False, break_long_words=False), file=sys.stderr)
+
+    def warn(self, text: str) -> None:
+        """Report something that the operator should act on."""
+        self.warnings.append(text)
+        self.say(f"Warning: {text}")
+
+    def ask(self, question: str, default: str, parse: Callable[[str], T]) -> T:
+        """Ask until ``parse`` accepts the answer. "none" stands for an empty one."""
+        while self.is_interactive:
+            print(f"{question} [{default or 'none'}]: ", end="", file=sys.stderr, flush=True)
+            line = sys.stdin.readline()
+            if not line:
+                raise StartError("cancelled; nothing was changed")
+            answer = line.strip() or default
+            try:
+                return parse("" if answer.lower() == "none" else answer)
+            except (ValueError, StartError, argparse.ArgumentTypeError) as error:
+                self.say(str(error))
+        return parse(default)
+
+    def confirm(self, question: str) -> None:
+        """Raise :class:`StartError` if the operator declines."""
+        if self.is_interactive and not self.ask(f"{question} (yes or no)", "no", str.lower).startswith("y"):
+            raise StartError("cancelled; nothing was changed")

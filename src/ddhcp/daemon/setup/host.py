@@ -1,0 +1,78 @@
+"""Chooses the interface to serve, and reads its network's defaults from this machine."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import struct
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+
+from ...console.errors import StartError
+from ..core_config import UNNUMBERED
+from ..links.host_network import default_gateway, detect_network_defaults
+from ..links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
+from ..links.routes import route_to
+
+_RTM_NEWADDR, _RTM_GETADDR, _NLM_F_DUMP = 20, 22, 0x300
+_ADDRESS_INFO = struct.Struct("=BBBBi")  # ifaddrmsg: family, prefix length, flags, scope, index
+_IFA_F_PERMANENT = 0x80
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """The client interface, this machine's address there, and what clients get unless the operator says otherwise."""
+
+    interface: Interface
+    address: IPv4Interface
+    routers: tuple[IPv4Address, ...]
+    dns_servers: tuple[IPv4Address, ...]
+
+    @property
+    def network(self) -> IPv4Network:
+        """The network of the clients."""
+        return self.address.network
+
+
+def read_link(name: str) -> Link:
+    """Describe the interface ``name``. Raises :class:`StartError` if clients cannot be served there."""
+    interface = get_interface(name)
+    if interface is None:
+        names = ", ".join(sorted(name for _, name in socket.if_nameindex()))
+        raise StartError(f"there is no interface {name!r}; this machine has: {names}")
+    if interface.ipv4 is None or interface.ipv4[1] >= UNNUMBERED:
+        raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24")
+    if not interface.is_up:
+        raise StartError(f"{name} is down or has no carrier; connect it, and run: ip link set {name} up")
+    address, around = IPv4Interface(interface.ipv4), detect_network_defaults(interface)
+    router = around.gateway if IPv4Address(around.gateway) in address.network else around.forwards and int(address)
+    servers = [int(address)] if int(address) in around.answers_at else around.name_servers or [router]
+    reachable = [each for each in map(IPv4Address, servers) if router or each in address.network]
+    return Link(interface, address, (IPv4Address(router),) if router else (), tuple(reachable))
+
+
+def candidate_interfaces() -> list[Interface]:
+    """Return the Ethernet interfaces that have carrier and an IPv4 network, that of the default route first."""
+    found = [
+        each
+        for each in interfaces_with_ipv4(name for _, name in socket.if_nameindex())
+        if each.is_up and any(each.mac) and each.ipv4 is not None and each.ipv4[1] < UNNUMBERED
+    ]
+    return sorted(found, key=lambda each: (not default_gateway(each.index), each.name))
+
+
+def interface_on_link_with(address: IPv4Address) -> str | None:
+    """Return the interface that reaches ``address`` without a router, if there is one."""
+    route = route_to(int(address))
+    is_direct = route is not None and not route.gateway and route.prefix_len > 0
+    return next(
+        (each.name for each in candidate_interfaces() if route and is_direct and each.index == route.index), None
+    )
+
+
+def has_dynamic_address(interface: Interface) -> bool:
+    """Return whether all IPv4 addresses of the interface expire, as those from a DHCP client do."""
+    with contextlib.closing(NetlinkClient()) as kernel:
+        answer = kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_INET, 0, 0, 0, 0))
+    addresses = (_ADDRESS_INFO.unpack_from(body) for kind, body in answer if kind == _RTM_NEWADDR)
+    return not any(index == interface.index and flags & _IFA_F_PERMANENT for _, _, flags, _, index in addresses)

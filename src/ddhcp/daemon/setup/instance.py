@@ -1,0 +1,110 @@
+"""The files and the service of one server, in the places that the unit ``ddhcp@NAME`` uses."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from ... import install
+from ...console.errors import StartError
+from ...control_protocol.protocol import SOCKET_NAME
+from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
+from ...ctl.daemon_client import Daemon, Object
+from ...ctl.key_commands import SERVICE_GROUP
+from ...store.location import SERVICE_CONFIGURATIONS, service_store
+
+_SYSTEMD = Path("/run/systemd/system")  # exists if systemd is init (sd_booted(3))
+_PACKAGES = str(Path(__file__).resolve().parents[3])
+_RUN_DAEMON = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from ddhcp.daemon.main import main; sys.exit(main())"
+
+
+@dataclass(frozen=True, slots=True)
+class Instance:
+    """The server called ``name`` on this machine."""
+
+    name: str
+
+    def file(self, suffix: str) -> Path:
+        """Return the path of one of the server's files in /etc/ddhcp."""
+        return SERVICE_CONFIGURATIONS / f"{self.name}.{suffix}"
+
+    @property
+    def config(self) -> Path:
+        """The configuration file."""
+        return self.file("toml")
+
+    @property
+    def unfinished(self) -> Path:
+        """A file that exists until the set-up is complete, with the policy that remains to be applied."""
+        return self.file("unfinished")
+
+    @property
+    def store(self) -> Path:
+        """The lease store."""
+        return service_store(self.name)
+
+    @property
+    def daemon(self) -> Daemon:
+        """A client for the control socket."""
+        return Daemon(SYSTEM_DIRECTORY / self.name / SOCKET_NAME)
+
+    @property
+    def unit(self) -> str:
+        """The name of the systemd unit."""
+        return f"ddhcp@{self.name}"
+
+    def status(self) -> Object | None:
+        """Return the daemon's status, or None if it is not running."""
+        try:
+            return self.daemon.ask("status")
+        except CtlError:
+            return None
+
+    def start(self, *, has_unit: bool) -> None:
+        """Start the daemon unless it runs, and have systemd start it at boot. Raises :class:`StartError`."""
+        is_running = self.status() is not None
+        if has_unit:
+            result = _run("systemctl", "enable", *(() if is_running else ("--now",)), self.unit)
+            if result.returncode:
+                log = _run("journalctl", "--unit", self.unit, "--lines=20", "--output=cat").stdout.splitlines()
+                why = next((line for line in reversed(log) if line.startswith("ddhcp: ")), result.stderr.strip())
+                _run("systemctl", "disable", "--now", self.unit)  # or it would retry for ever
+                raise StartError(f"{self.unit} did not start: {why.removeprefix('ddhcp: ')}")
+        elif not is_running:
+            result = _run(sys.executable, "-P", "-c", _RUN_DAEMON, "-d", "-F", str(self.config))
+            if result.returncode:
+                raise StartError(f"the server did not start: {result.stderr.strip().removeprefix('ddhcp: ')}")
+
+
+def provide_unit() -> bool:
+    """Return whether systemd can run the server. After pip or pipx, this installs the unit and its user."""
+    if not _SYSTEMD.is_dir():
+        return False
+    if _run("systemctl", "cat", "ddhcp@.service").returncode == 0:
+        return True
+    with contextlib.redirect_stdout(sys.stderr):
+        return install.main([]) == 0
+
+
+def write_file(path: Path, content: bytes) -> None:
+    """Replace a file atomically and durably. Only root and the service can read it. Raises OSError."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.unlink(missing_ok=True)
+    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+    with contextlib.suppress(LookupError):  # without the service's group, the daemon runs as root
+        shutil.chown(temporary, group=SERVICE_GROUP)
+        temporary.chmod(0o640)
+    temporary.replace(path)
+
+
+def _run(*command: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)

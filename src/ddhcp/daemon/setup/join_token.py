@@ -1,0 +1,49 @@
+"""The token of ``ddhcp join``: the swarm key as one word, with its key ID to catch copying errors."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import hmac
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...swarm import Key
+
+MAX_TOKEN_BYTES = 8192  # enough for the largest key file
+_PREFIX = "ddhcp1"
+_ARG_START = 48  # the field of /proc/PID/stat, counted from 1 (proc(5))
+_FIELDS_UP_TO_NAME = 2
+
+
+def encode(secret: bytes) -> str:
+    """Return the join token for the content of a key file."""
+    return f"{_PREFIX}.{base64.urlsafe_b64encode(secret).decode().rstrip('=')}.{Key.derive(secret).key_id.hex()}"
+
+
+def decode(text: str) -> bytes:
+    """Return the key in a join token, which a terminal may have wrapped. Raises :class:`StartError`."""
+    token = "".join(text.split()).strip("\ufeff'\"")
+    with contextlib.suppress(ValueError):
+        _, body, _ = token.split(".")
+        secret = base64.urlsafe_b64decode(body + "==")
+        if encode(secret) == token:
+            return secret
+    raise StartError("the join token is incomplete or mistyped; `ddhcp init` on the first server prints it again")
+
+
+def dashboard_token(secret: bytes) -> str:
+    """Derive the HTTP token, so that one token opens every server's dashboard. It does not reveal the key."""
+    return hmac.digest(secret, b"ddhcp dashboard token", "sha256")[:16].hex()
+
+
+def hide_from_process_list() -> None:
+    """Overwrite join tokens in this process's command line, which every local user can read."""
+    with contextlib.suppress(OSError):  # a kernel may forbid it; the token can be given in a file instead
+        fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
+        start = int(fields[_ARG_START - _FIELDS_UP_TO_NAME - 1])
+        words = Path("/proc/self/cmdline").read_bytes().split(b"\0")
+        hidden = (b"x" * len(word) if f"{_PREFIX}.".encode() in word else word for word in words)
+        with open("/proc/self/mem", "r+b", buffering=0) as memory:
+            memory.seek(start)
+            memory.write(b"\0".join(hidden))

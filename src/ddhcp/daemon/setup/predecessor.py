@@ -1,0 +1,129 @@
+"""Finds what an earlier ddhcp on the same interface leaves behind: its process, lease store, policy and settings."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import struct
+import time
+from dataclasses import dataclass, field
+from ipaddress import IPv4Network
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...control_protocol.protocol import SOCKET_NAME
+from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
+from ...ctl.daemon_client import Daemon, Object
+from ...settings import Settings, load, schema
+from ...settings.render import to_toml_value
+from ...settings.toml_syntax import decode
+from ...store.location import default_stores, is_in_use, move_store, services_on, stored_pool
+from ..shared_config import document
+from ..shared_config.storage import ConfigFile
+from .host import Link
+from .instance import Instance
+
+STOP_TIMEOUT_S = 30.0  # twice what the unit allows
+_POLL_S = 0.1
+_CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
+
+
+@dataclass(slots=True)
+class Predecessor:
+    """``policy``: as entries of the shared configuration. ``settings``: the other values of its file, by key."""
+
+    store: Path | None = None
+    policy: dict[str, str] = field(default_factory=dict)
+    settings: dict[str, object] = field(default_factory=dict)
+    daemon: Daemon | None = None
+    pid: int = 0
+    peers: list[str] = field(default_factory=list)  # that are running
+
+    def hand_over(self, instance: Instance) -> None:
+        """Stop the earlier daemon, and move its store to the instance. Raises :class:`StartError` or OSError."""
+        if self.daemon is not None:
+            self.daemon.ask("drain")
+            until = time.monotonic() + STOP_TIMEOUT_S
+            while self.daemon.path.exists() or (self.store is not None and is_in_use(self.store)):
+                if time.monotonic() > until:
+                    raise StartError(f"the running ddhcp (process {self.pid}) does not stop; end it, and try again")
+                time.sleep(_POLL_S)
+        if self.store is not None and self.store != instance.store:
+            move_store(self.store, instance.store)
+
+
+def find_predecessor(instance: Instance, link: Link) -> Predecessor:
+    """Collect what to carry over, and change nothing. Raises :class:`StartError` if something would be lost."""
+    name = link.interface.name
+    if others := [each for each in services_on(name) if each != instance.name]:
+        raise StartError(
+            f"{Instance(others[0]).config} serves {name} already; to convert it, add --instance {others[0]}"
+        )
+    found = Predecessor()
+    if instance.config.exists():
+        _read_file(instance.config, found)
+    if instance.unfinished.exists():
+        found.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
+    for daemon in (instance.daemon, Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)):
+        status = _status(daemon)
+        if status is not None and (daemon.path == instance.daemon.path or name in _interfaces(status)):
+            if len(_interfaces(status)) > 1 and not instance.config.exists():
+                raise StartError(f"the running ddhcp serves several interfaces; put its settings in {instance.config}")
+            _read_daemon(daemon, found)
+            break
+    found.store = found.store or _stopped_store(instance, link, found.settings.get(schema.STORE_PATH.key))
+    if found.store not in (None, instance.store) and instance.store.exists():
+        raise StartError(f"there are two lease stores, {found.store} and {instance.store}; remove the outdated one")
+    found.policy = {**ConfigFile(found.store).load().values, **found.policy}
+    return found
+
+
+def _read_file(path: Path, found: Predecessor) -> None:
+    settings: Settings = load(path)
+    parsed = document.read(decode(path.read_bytes()), str(path))
+    if settings[schema.REGISTRY_ENDPOINTS] or not settings.given.keys() >= set(parsed.ignored):
+        tied = next((key for key in parsed.ignored if key not in settings.given), schema.REGISTRY_ENDPOINTS.key)
+        raise StartError(f"{path} cannot be converted, because it sets {tied}; start it as it is, or move it away")
+    found.policy = dict(parsed.values)
+    found.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
+
+
+def _status(daemon: Daemon) -> Object | None:
+    try:
+        return daemon.ask("status")
+    except CtlError:
+        return None
+
+
+def _interfaces(status: Object) -> list[str]:
+    return [*status["client_interfaces"], *status["clients_missing"]]
+
+
+def _read_daemon(daemon: Daemon, found: Predecessor) -> None:
+    found.daemon = daemon
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(str(daemon.path))
+        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    found.pid = _CREDENTIALS.unpack(credentials)[0]
+    # No release reports the path of its store, but each holds a lock file beside it.
+    for descriptor in Path(f"/proc/{found.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if (target := os.readlink(descriptor)).endswith(".lock"):
+                found.store = Path(target.removesuffix(".lock"))
+    peers = daemon.ask("peers")["peers"]
+    found.peers = [peer.get("name") or peer["address"] for peer in peers if peer.get("state", "up") == "up"]
+    with contextlib.suppress(CtlError):  # releases before 0.3 cannot show their policy
+        found.policy |= document.read(daemon.ask("config-show", effective=True)["toml"], "the running ddhcp").values
+
+
+def _stopped_store(instance: Instance, link: Link, configured: object) -> Path | None:
+    named = [Path(str(configured))] if configured else []
+    for path in [instance.store, *named, *default_stores()]:
+        pool = stored_pool(path)
+        is_for_link = pool is not None and IPv4Network((pool.prefix, pool.prefix_len)).overlaps(link.network)
+        if is_for_link or (path == instance.store and path.exists()):
+            if is_in_use(path):
+                raise StartError(f"a running ddhcp uses {path}; stop it, and try again")
+            return path
+    return None

@@ -1,0 +1,80 @@
+"""The result of a set-up command: what is served, where the dashboard is, and how to add a server."""
+
+from __future__ import annotations
+
+import textwrap
+from ipaddress import ip_address
+from pathlib import Path
+
+from ...ctl.daemon_client import Object
+from ...settings import Settings, names, schema
+from ...settings.listen_address import ListenAddress, parse_listen
+from ..api.health import FAILING
+from ..process.swarm_keys import signing_secret
+from . import join_token
+from .host import Link
+from .instance import Instance
+
+_COLUMNS = 79
+
+
+def lacks_policy(status: Object) -> bool:
+    """Return whether a daemon's status says that it waits for its policy."""
+    return any(problem["name"] == "policy-missing" for problem in status["problems"])
+
+
+def collect(instance: Instance, settings: Settings, link: Link, status: Object, *, has_unit: bool) -> Object:
+    """Return the result as ``--json`` prints it."""
+    token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
+    shared = instance.daemon.ask("subnet-settings", network=str(link.network))
+    peers = instance.daemon.ask("peers")["peers"]
+    domain = settings[names.DOMAIN] if settings[names.LISTEN] else None
+    return {
+        "serving": status["health"] != FAILING,
+        "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
+        "interface": link.interface.name,
+        "network": str(link.network),
+        "ranges": shared["ranges"],
+        "peers": [peer["name"] or peer["address"] for peer in peers if peer["state"] == "up"],
+        "config": str(instance.config),
+        "unit": instance.unit if has_unit else None,
+        "dashboard": _dashboard(instance, settings, link),
+        "dns": domain and {"domain": domain, "listen": list(settings[names.LISTEN])},
+        "join_token": token,
+        "join_command": f"ddhcp join {link.address.ip} {token}" + (f" --domain {domain}" if domain else ""),
+    }
+
+
+def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None:
+    listen = settings[schema.HTTP_LISTEN]
+    address = parse_listen(listen) if listen is not None else None
+    if address is None or address.host is None:
+        return None
+    if ip_address(address.host).is_unspecified:
+        address = ListenAddress(str(link.address.ip), address.port, None)
+    is_ours = settings[schema.HTTP_TOKEN_FILE] == str(instance.file("token"))
+    words = instance.file("token").read_text().split() if is_ours else []
+    return f"http://{address}/" + (f"#token={words[0]}" if len(words) == 1 else "")
+
+
+def text(result: Object, *, with_join_command: bool) -> str:
+    """Format the result for people. Addresses and commands stay on one line each, for copying."""
+    ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
+    peers = f", together with {', '.join(result['peers'])}" if result["peers"] else ""
+    paragraphs = [f"Serving {result['network']}{ranges} on {result['interface']}{peers}."]
+    if not result["serving"]:
+        paragraphs = ["ddhcp runs, but serves no clients yet.", *result["problems"]]
+    lines = ["", *(textwrap.fill(each, _COLUMNS, break_on_hyphens=False) for each in paragraphs), ""]
+    if result["dashboard"]:
+        lines.append(f"Dashboard  {result['dashboard']}")
+    if dns := result["dns"]:
+        lines.append(f"DNS        have your resolver forward {dns['domain']} to {dns['listen'][0]}")
+    lines += ["Status     ddhcpctl status", "Policy     ddhcpctl config show", f"Settings   {result['config']}"]
+    if result["unit"]:
+        lines.append(f"Service    {result['unit']}, starts at boot")
+    else:
+        lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
+    if with_join_command:
+        lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]
+        lines.append(f"  {result['join_command']}")
+    return "\n".join(lines)

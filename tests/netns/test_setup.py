@@ -1,0 +1,244 @@
+"""``ddhcp init`` and ``ddhcp join`` on hosts without systemd, judged by what clients get."""
+
+from __future__ import annotations
+
+import json
+import os
+import pty
+import re
+import subprocess
+import urllib.request
+from collections.abc import Iterator
+from ipaddress import IPv4Address
+from pathlib import Path
+
+import pytest
+
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
+from ddhcp.testbed.lan import new_clients
+from ddhcp.testbed.pair import has_lost_lease
+from ddhcp.testbed.waiting import wait_until
+from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+FIRST, SECOND = "192.168.1.2", "192.168.1.3"
+UNANSWERED_S = 8.0  # a new node that does not wait for its policy answers after five seconds
+
+
+class Client(DhcpClient):
+    """A client that keeps the last reply."""
+
+    reply: Message
+
+    def receive(self, message: Message, now: float, source: ServerReply) -> None:
+        self.reply = message
+        super().receive(message, now, source)
+
+    def option(self, code: int) -> str:
+        return str(IPv4Address(self.reply.options[code]))
+
+
+def clients(count: int, first: int = 0) -> list[Client]:
+    return [each for each in new_clients(count, first, Client) if isinstance(each, Client)]
+
+
+def hosts_of(leased: list[Client]) -> set[int]:
+    """Return the last bytes of the clients' addresses, which must be distinct."""
+    found = {client.address & 255 for client in leased}
+    assert len(found) == len(leased)
+    return found
+
+
+@pytest.fixture
+def switch(isolated: None, tmp_path: Path) -> Iterator[Switch]:
+    made = Switch(tmp_path)
+    yield made
+    made.close()
+
+
+def wait_for_replica(host: Host) -> None:
+    def is_replicated() -> bool:
+        redundancy = host.json("ddhcpctl status")["redundancy"]
+        return [peer["state"] for peer in redundancy["peers"]] == ["up"] and not redundancy["unreplicated"]
+
+    wait_until(is_replicated, TIMEOUT_S, "a replica of every lease", 0.5)
+
+
+def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None:
+    first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+    printed = first.run("ddhcp init")
+    assert "Warning" not in printed.stderr
+    (command,) = re.findall(r"^  (ddhcp join .*)$", printed.stdout, re.MULTILINE)
+    (token,) = re.findall(rf"http://{FIRST}:8067/#token=(\w+)", printed.stdout)
+    assert "together with attic" in second.run(command).stdout
+    assert second.json("ddhcpctl status")["key"] == first.json("ddhcpctl status")["key"] is not None
+    assert first.run("find /etc/ddhcp -type f -perm /o=rwx").stdout == ""
+
+    leased = clients(6)
+    assert switch.lease(leased)
+    assert hosts_of(leased) <= set(range(100, 250))
+    assert {(each.option(c.OPT_ROUTER), each.option(c.OPT_DNS)) for each in leased} == {(ROUTER, NAME_SERVER)}
+
+    second.run("ddhcpctl config set dns-servers=9.9.9.9 router=192.168.1.254")
+    edit = urllib.request.Request(
+        f"http://{SECOND}:8067/api/v1/subnets/192.168.1.0/24",
+        json.dumps({"ranges": ["192.168.1.100-192.168.1.253"]}).encode(),
+        {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}, method="PATCH",
+    )  # fmt: skip
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(edit, timeout=TIMEOUT_S).close()
+
+    again = first.run("ddhcp init --range 192.168.1.10-20")
+    assert command in again.stdout
+    assert "192.168.1.100-192.168.1.253" in again.stdout
+    assert "Not applied again: --range" in again.stderr
+    second.run(f"ddhcp join {FIRST}", given=f"{command.split()[-1]}\r\n")
+
+    wait_for_replica(first)
+    first.close()
+    newcomers = clients(3, first=6)
+    assert switch.lease(leased + newcomers)
+    assert not any(map(has_lost_lease, leased))
+    assert hosts_of(leased + newcomers) <= set(range(100, 254))
+    assert {(each.option(c.OPT_ROUTER), each.option(c.OPT_DNS)) for each in leased} == {("192.168.1.254", "9.9.9.9")}
+
+
+def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(switch: Switch) -> None:
+    first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+    printer, *others = clients(4)
+    command = first.json("ddhcp init --range 192.168.1.40-192.168.1.49")["join_command"]
+    first.run(f"ddhcpctl reserve {printer.mac.hex(':')} 192.168.1.7")
+    backup = first.run("ddhcpctl config show").stdout
+    first.run("ddhcpctl drain")
+
+    with subprocess.Popen(second.command(f"exec {command} --timeout 3"), stdout=subprocess.PIPE, text=True) as join:
+        wait_until(lambda: second.run("ls /etc/ddhcp || true").stdout, TIMEOUT_S, "the files")
+        processes = second.run("cat /proc/[0-9]*/cmdline || true").stdout
+        assert f"join\0{FIRST}" in processes
+        assert command.split(".")[-2] not in processes
+        assert "serves no clients yet" in join.communicate()[0]
+    assert join.returncode == 1
+    switch.lease([printer, *others], UNANSWERED_S)
+    assert not any(hasattr(each, "reply") for each in (printer, *others))
+    status = second.json("ddhcpctl status")
+    assert (status["health"], status["problems"][0]["name"]) == ("failing", "policy-missing")
+
+    first.run("while ddhcpctl status; do sleep 0.1; done; ddhcp init")
+    wait_until(lambda: second.json("ddhcpctl status")["health"] != "failing", TIMEOUT_S, "the policy", 0.5)
+    assert "set up already" in second.run(command).stderr
+
+    first.close()
+    second.run("ddhcpctl drain; while ddhcpctl status; do sleep 0.1; done; rm -r /var/lib/ddhcp")
+    second.run("ddhcp -d -F /etc/ddhcp/lan.toml")
+    switch.lease([printer, *others], UNANSWERED_S)
+    assert not any(hasattr(each, "reply") for each in (printer, *others))
+    second.run("ddhcpctl config apply -", given=backup)
+    assert switch.lease([printer, *others])
+    assert hosts_of([printer]) == {7}
+    assert hosts_of(others) <= set(range(40, 50))
+
+
+@pytest.mark.parametrize("earlier", ["running", "stopped", "file"])
+def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) -> None:
+    host = switch.host("attic", FIRST)
+    printer, *leased = clients(4)
+    if earlier == "file":
+        host.write(
+            "/etc/ddhcp/lan.toml",
+            'server-interface = "eth0"\nclient-interfaces = ["eth0"]\nname = "roof"\n'
+            'dhcp.ranges = "192.168.1.20-192.168.1.29"\noptions.dns-servers = "1.1.1.1"\n',
+        )
+    flags = "-c eth0 -i eth0 --range 192.168.1.20-192.168.1.29 -o dns-servers=1.1.1.1"
+    started = host.run(f"ddhcp -d {'-F /etc/ddhcp/lan.toml' if earlier == 'file' else flags} --http 8067")
+    assert re.search(r"ddhcpctl status\n.*http://127.0.0.1:8067/", started.stdout)
+    assert switch.lease(leased)
+    host.run(f"ddhcpctl reserve {printer.mac.hex(':')} 192.168.1.7")
+    if earlier == "stopped":
+        host.run("ddhcpctl drain; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
+
+    assert "Took over the leases" in host.run("ddhcp init").stderr
+    listed = host.run("ddhcpctl leases --json").stdout
+    assert all(each.mac.hex(":") in listed for each in leased)
+    assert switch.lease([printer, *leased])
+    assert not any(map(has_lost_lease, leased))
+    assert hosts_of([printer]) == {7}
+    assert printer.option(c.OPT_DNS) == (NAME_SERVER if earlier == "stopped" else "1.1.1.1")
+    host.run("ddhcpctl config set dns-servers=9.9.9.9")
+    assert switch.lease([printer])
+    assert printer.option(c.OPT_DNS) == "9.9.9.9"
+    assert host.json("ddhcpctl status")["name"] == ("roof" if earlier == "file" else "attic")
+
+    host.run("ddhcpctl drain; while ddhcpctl status; do sleep 0.1; done")
+    assert "/var/lib/ddhcp/lan/leases.sqlite has leases" in host.run(f"ddhcp -d {flags}").stderr
+
+
+def test_questions_and_the_warning_of_another_server(switch: Switch) -> None:
+    router, host = switch.host("router", "192.168.1.9"), switch.host("attic", FIRST)
+    router.run("dnsmasq --conf-file=/dev/null --port=0 --leasefile-ro --dhcp-range=192.168.1.50,192.168.1.60")
+    host.run("ip link add wan0 type veth peer name far0; ip address add 10.9.0.2/24 dev wan0")
+    host.run("ip link set wan0 up; ip link set far0 up")
+    assert "-c: eth0 (192.168.1.2/24), wan0" in host.run("ddhcp init", status=2).stderr
+
+    def answer(*lines: str) -> subprocess.CompletedProcess[str]:
+        keyboard, terminal = pty.openpty()
+        os.write(keyboard, "".join(f"{line}\n" for line in lines).encode())
+        try:
+            return subprocess.run(
+                host.command("ddhcp init"), stdin=terminal, capture_output=True, text=True, timeout=TIMEOUT_S,
+                check=False,
+            )  # fmt: skip
+        finally:
+            os.close(keyboard)
+            os.close(terminal)
+
+    answers = ("eth0", "10.0.0.1-10.0.0.9", "192.168.1.70 - 79", "", "9.9.9.9", "")
+    declined = answer(*answers, "")
+    assert "is not in 192.168.1.0/24" in declined.stderr
+    assert "another DHCP server answers on eth0: 192.168.1.9" in declined.stderr
+    assert declined.returncode == 2
+    host.run("[ ! -e /etc/ddhcp ]")
+    assert answer(*answers, "yes").returncode == 0
+    router.close()
+    (client,) = clients(1)
+    assert switch.lease([client])
+    assert hosts_of([client]) <= set(range(70, 80))
+    assert (client.option(c.OPT_ROUTER), client.option(c.OPT_DNS)) == (ROUTER, "9.9.9.9")
+
+
+def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch) -> None:
+    pair = first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+    file = "/etc/ddhcp/lan.toml"
+    leased: list[Client] = []
+
+    def start(host: Host) -> None:
+        host.run(f"ddhcp -d -F {file}")
+
+    def check() -> None:
+        """New clients get unused addresses, and both servers store their leases."""
+        leased.extend(newcomers := clients(4, first=len(leased)))
+        assert switch.lease(newcomers)
+        hosts_of(leased)
+        for host in pair:
+            wait_for_replica(host)
+
+    for host in pair:
+        host.write(file, 'server-interface = "eth0"\nclient-interfaces = ["eth0"]\n')
+        start(host)
+    check()
+    advice = first.run("ddhcpctl key generate").stdout
+    copy, *settings, reload = re.findall(r"^ {5}(.+)$", advice, re.MULTILINE)
+    remote, _, source = copy.removeprefix("ssh NODE ").partition(" < ")
+    second.run(remote, given=first.run(f"cat {source}").stdout)
+    for host in pair:
+        host.write(file, "\n".join([*settings, host.run(f"cat {file}").stdout]))
+        host.run("ddhcpctl drain; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
+        start(host)
+        check()
+    for host in pair:
+        host.run(f"sed -i /key-mode/d {file}; {reload}")
+        assert host.json("ddhcpctl status")["key"]["mode"] == "strict"
+        check()
+    assert switch.lease(leased)
+    assert not any(map(has_lost_lease, leased))
