@@ -79,6 +79,17 @@ build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons.sta
 	@PATH=$(CURDIR)/$(BIN):$$PATH packaging/wheels build/pythons dist
 	@touch $@
 
+# Debian 12's podman-compose ignores network_mode.
+build/compose.stamp: requirements-compose.lock $(VENV)/dev.stamp
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/compose -r $<
+	@touch $@
+
+build/image.stamp: build/compose.stamp tools/container-image $(wildcard packaging/container/*) $(SOURCES)
+	@tools/unpack image
+	@echo "Building the container image"
+	@tools/container-image build/image
+	@touch $@
+
 build/compiled.stamp: build/packages.stamp
 	@rm -rf build/compiled
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --target build/compiled dist/*manylinux*.whl
@@ -97,7 +108,7 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 
 test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
 
-test-slow: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python ## run only the tests marked slow (as root)
+test-slow: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp ## run only the tests marked slow (as root)
 	@tools/unpack test slow
 	@$(PYTEST) -n $(JOBS) -m "slow and not netns" $(PYTEST_ARGS)
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
@@ -199,6 +210,8 @@ lock: venv-dev ## bring the lock files up to date with pyproject.toml
 		--no-emit-index-url --no-header --no-annotate --extra evaluation pyproject.toml -o requirements-evaluation.lock
 	@$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 		--no-emit-index-url --no-header --no-annotate --extra fuzz pyproject.toml -o requirements-fuzz.lock
+	@echo podman-compose | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
+		--no-emit-index-url --no-header --no-annotate - -o requirements-compose.lock
 
 clean: ## remove everything that was built
 	rm -rf $(VENV) build dist site src/*.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -14,7 +14,7 @@ services:
       - /etc/ddhcp:/etc/ddhcp:ro
       - state:/var/lib/ddhcp
     init: true # reaps processes that hooks leave behind
-    restart: unless-stopped
+    restart: always # also at boot; a drained server keeps its container running, so it is not restarted
     stop_grace_period: 15s
     healthcheck:
       test: ddhcpctl status --json | grep -Eq '"health":\s*"(ok|warning)"'

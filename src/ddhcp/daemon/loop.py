@@ -168,6 +168,7 @@ class Loop:
         self._backoff_until = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
+        self.stop_reason = ""
         self._signals, self._signal_writer = socket.socketpair()
         for sock in (self._signals, self._signal_writer):
             sock.setblocking(False)
@@ -418,6 +419,7 @@ class Loop:
         """Begin a graceful shutdown and log ``reason``."""
         if self._stop_by is None:
             self._log.write(logging.INFO, "stopping", {"signal": reason})
+            self.stop_reason = reason
             self._service.stopping()
             self._stop_by = now + STOP_TIMEOUT_S
             self._effect_runner.feed(e.Stop(), now)

@@ -34,7 +34,7 @@ from .links.server_link import check_at_start
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
-from .process.daemonize import Daemonizer, PidFile
+from .process.daemonize import Daemonizer, PidFile, wait_for_termination
 from .process.privileges import Identity, create_directories, drop_privileges, find_identity
 from .process.sd_notify import ServiceManager
 from .process.start_notes import report_start
@@ -158,6 +158,8 @@ def _run(
             {"version": __version__, "pool": str(config.pool), "block_size": config.pool.block_size},
         )
         is_clean_exit = loop.run(lambda: _on_ready(background, service))
+    if loop.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
+        wait_for_termination()
     return 0 if is_clean_exit else 1
 
 

@@ -322,6 +322,11 @@ DAEMONIZE = Setting(
     "process.daemonize", BOOLEAN, False, "Run in the background", flags=("-d", "--daemonize"), flag_value=True,
     flag_help="run in the background",
 )  # fmt: skip
+STAY_DRAINED = Setting(
+    "process.stay-drained", BOOLEAN, False,
+    "After `ddhcpctl drain`, wait for SIGTERM before exiting, so that a container engine does not restart the server",
+    flags=("--stay-drained",), flag_value=True, flag_help="after a drain, serve nothing but exit only on SIGTERM",
+)  # fmt: skip
 USER: Setting[str | None] = Setting(
     "process.user", Text("a user name", "USER"), None,
     "User to run as after startup; only network capabilities are kept", "the invoking user", example="ddhcp",
@@ -382,7 +387,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
-    PID_FILE, DAEMONIZE, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
+    PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
     *dhcp.SETTINGS,
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES

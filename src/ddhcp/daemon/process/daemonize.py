@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -64,6 +65,16 @@ def _await(reader: int) -> int:
     sys.stderr.write(f"ddhcp: {text}\n")
     sys.stderr.flush()
     return 2
+
+
+def wait_for_termination() -> None:
+    """Do nothing until SIGTERM or SIGINT arrives."""
+    with contextlib.suppress(KeyboardInterrupt):
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, signal.default_int_handler)
+        print("ddhcp: drained; restart it to serve again", file=sys.stderr, flush=True)
+        while True:
+            signal.pause()
 
 
 class PidFile:
