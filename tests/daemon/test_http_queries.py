@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from ipaddress import IPv4Address
 from typing import Any
@@ -14,6 +15,7 @@ from ddhcp.daemon.logs.recent import RecentEvents
 
 FIRST = 0x0A000000
 CLIENTS = 3000
+MAC = "02:00:00:00:00:01"
 
 
 class Loop(RequestQueue):
@@ -21,6 +23,7 @@ class Loop(RequestQueue):
 
     def __init__(self) -> None:
         self.rows_returned = 0
+        self.requests = 0
         self.waiting: list[Callable[[], None]] | None = None
 
     def submit(self, arguments: dict[str, object], done: Callable[[Any], None]) -> None:
@@ -36,12 +39,14 @@ class Loop(RequestQueue):
             answer()
 
     def _answer(self, *, limit: int, after: str = "10.0.0.0", count: bool = False, **_: object) -> dict[str, Any]:
-        first = int(IPv4Address(after))
+        self.requests += 1
+        first = max(FIRST, int(IPv4Address(after)))
         found = range(first, min(FIRST + CLIENTS, first + limit))
-        rows = [] if count else [{"address": dotted(at), "mac": "02:00:00:00:00:01", "state": "leased"} for at in found]
+        states = {at: "leased" if at % 3 else "expired" for at in found}
+        rows = [] if count else [{"address": dotted(at), "mac": MAC, "state": states[at]} for at in found]
         self.rows_returned += len(rows)
         following = dotted(found.stop) if found.stop < FIRST + CLIENTS else None
-        return {"leases": rows, "count": len(found), "next": following, "nodes": {"waiting": 0}}
+        return {"leases": rows, "states": Counter(states.values()), "next": following, "nodes": {"waiting": 0}}
 
 
 def clients(of: Queries, **changes: Any) -> Any:
@@ -57,6 +62,20 @@ def test_the_first_page_does_not_fetch_all_clients() -> None:
     assert [row["address"] for row in found["clients"]] == [dotted(FIRST + n) for n in range(5, 15)]
     assert found["total"] == CLIENTS
     assert loop.rows_returned < CLIENTS / 5
+
+
+def test_ended_leases_are_listed_and_counted_apart() -> None:
+    for ended, state, total in ((True, "expired", 1000), (False, "leased", 2000)):
+        loop = Loop()
+        found = asyncio.run(clients(Queries(loop, RecentEvents()), ended=ended))
+        assert ({row["state"] for row in found["clients"]}, found["total"]) == ({state}, total)
+        assert loop.rows_returned < CLIENTS / 5
+
+
+def test_a_quick_page_takes_one_request() -> None:
+    loop = Loop()
+    found = asyncio.run(clients(Queries(loop, RecentEvents()), ended=False, quick=True, limit=100))
+    assert (len(found["clients"]), loop.requests) == (100, 1)
 
 
 def test_a_descending_page_is_sorted_over_all_clients() -> None:

@@ -119,6 +119,7 @@ def daemon() -> Iterator[Daemon]:
     daemon.close()
 
 
+schemathesis.serializer.alias("text/csv", "text/plain")
 schema = schemathesis.openapi.from_dict(description()).exclude(path="/events/stream")  # which does not end
 
 
@@ -144,6 +145,12 @@ def test_successful_changes_match_the_description(daemon: Daemon) -> None:
         ("PUT", "/config", {"body": {"toml": toml, "dry_run": True}}),
         ("PUT", "/config", {"body": {"toml": toml}}),
         ("POST", "/config/rollback", {"body": {}}),
+        ("PATCH", "/config", {"body": {"values": {"dns-servers": "10.0.0.53"}}}),
+        ("GET", "/config/log", {}),
+        ("POST", "/hosts.csv", {"body": "mac,name,room\n02:00:00:00:09:08,desk,7", "media_type": "text/csv"}),
+        ("GET", "/hosts.csv", {}),
+        ("GET", "/clients.csv", {}),
+        ("GET", "/token", {}),
         ("PUT", "/hosts/{mac}", {"path_parameters": mac, "body": {"address": "10.0.9.9"}}),
         ("PUT", "/denied/{mac}", {"path_parameters": mac}),
         ("GET", "/reservations", {}),

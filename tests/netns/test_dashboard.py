@@ -44,7 +44,7 @@ class Site:
         self.mesh = mesh
         self._executor = ThreadPoolExecutor(1)
         token = directory / "token"
-        token.write_text(TOKEN)
+        token.write_text(f"ann {TOKEN}")
         token.chmod(0o600)
         self._http = ("--http", f"unix:{directory}/http.sock", "--http-token-file", str(token))
         key = directory / "key"
@@ -191,7 +191,7 @@ def test_a_lease_is_explained_and_released(site: Site, page: Page) -> None:
     dialog.get_by_role("button", name="Release").click()
     expect(page.locator("#notice")).to_contain_text(f"{address} released")
     expect(dialog).to_be_hidden()
-    expect(lease_row(page, address)).to_contain_text("released")
+    expect(lease_row(page, address).filter(has_text="leased")).to_have_count(0)
 
 
 def explain(page: Page, subject: str) -> None:
@@ -349,6 +349,23 @@ def test_a_peers_client_is_denied_released_and_allowed(site: Site, page: Page) -
     assert peer.ask("leases", state="leased")["leases"] == []
 
 
+def test_ended_leases_are_apart_and_a_dead_peer_is_declared_down(site: Site, page: Page) -> None:
+    daemon = Daemon(site.mesh.nodes[0].socket)
+    ended, current = (dotted(bind(0, number).address) for number in (1, 2))
+    daemon.ask("release", address=ended)
+    expect(page.locator("#leases .tag")).to_have_text(["leased"])
+    expect(page.locator("#leases")).to_contain_text(current)
+    page.get_by_label("Current or ended leases").select_option("Ended")
+    expect(page.locator("#leases .tag")).to_have_text(["released"])
+    expect(page.locator("#leases-total")).to_have_text("1")
+    expect(page.locator("#partners li")).to_have_count(0)
+    site.mesh.nodes[1].stop()
+    submit(page, "Declare down: cellar")
+    expect(page.locator("#notice")).to_contain_text("cellar is declared down")
+    expect(page.locator("#events li").filter(has_text="peer-declared-down")).to_have_count(1)
+    expect(page.get_by_role("button", name="Declare down: cellar")).to_have_count(0)
+
+
 def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None:
     expect(page.locator("#peers tr")).to_contain_text("cellar")
     site.mesh.nodes[1].process.kill()
@@ -373,6 +390,58 @@ def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None
     expect(page.locator("#leases .expiry")).to_have_text(re.compile(r"\d+[hm]"))
     page.get_by_role("button", name="Edit subnet").click()
     expect(page.get_by_label("DNS servers")).to_have_value("10.0.0.53, 10.0.0.54")
+
+
+def test_a_subnet_is_added_and_an_earlier_version_restored(site: Site, page: Page) -> None:
+    peer, changes = Daemon(site.mesh.nodes[1].socket), page.locator("#changes > li")
+    submit(page, "Add subnet", network="10.0.0.0/20")
+    expect(page.locator("#change-error")).to_contain_text("exists already")
+    page.keyboard.press("Escape")
+    submit(page, "Add subnet", network="172.16.8.0/24", relays="172.16.8.1", routers="172.16.8.1")
+    expect(page.locator("#subnets")).to_contain_text("172.16.8.0/24")
+    expect(changes).to_contain_text("token ann on roof")
+    assert [each["relays"] for each in peer.ask("subnets")["subnets"] if each["relays"]] == [["172.16.8.1"]]
+    peer.ask("config-set", values={"dns-servers": "10.0.0.99"})
+    expect(changes).to_have_count(2)
+    changes.first.locator("summary").click()
+    expect(changes.first.locator(".difference")).to_contain_text("10.0.0.99")
+    changes.last.get_by_role("button", name="Restore").click()
+    expect(page.locator("#change-preview")).to_contain_text("1 removed")
+    assert "10.0.0.99" in peer.ask("config-show")["toml"]
+    page.locator("#change-submit").click()
+    expect(changes).to_have_count(3)
+    toml = peer.ask("config-show")["toml"]
+    assert ("172.16.8.0/24" in toml, "10.0.0.99" in toml) == (True, False)
+
+
+def test_a_spreadsheet_is_imported_and_its_client_found_in_the_history(site: Site, page: Page, tmp_path: Path) -> None:
+    submit(page, "Retention", history="30d")
+    expect(page.locator("#notice")).to_contain_text("Confirmed by roof, cellar")
+    file = tmp_path / "devices.csv"
+    page.get_by_role("button", name="Import reservations").click()
+    file.write_text("mac;ip\n02:00:00:00:00:0a;10.0.9\nnonsense;10.0.9.8")
+    page.get_by_label("CSV file").set_input_files(file)
+    expect(page.locator("#change-error")).to_contain_text("devices.csv: row 3")
+    file = tmp_path / "corrected.csv"
+    file.write_text("Gerätename;MAC;IP;Büro\nprinter;02-00-00-00-00-0A;10.0.9.9;12", encoding="cp1252")
+    page.get_by_label("CSV file").set_input_files(file)
+    expect(page.locator("#change-preview")).to_contain_text("1 added.Columns left out: Büro")
+    page.locator("#change-submit").click()
+    expect(page.locator("#reservations li")).to_contain_text("printer")
+    assert dotted(bind(1, 10).address) == "10.0.9.9"
+    page.get_by_role("button", name="10.0.9.9", exact=True).click()
+    page.get_by_role("button", name="History").click()
+    expect(page.locator("#history li").first).to_contain_text("02:00:00:00:00:0A")
+    page.locator("#history-at").fill("2001-01-01T00:00")
+    page.get_by_role("button", name="Look up").click()
+    expect(page.locator("#history-note")).to_contain_text("No lease found. Leases are kept for 30d")
+    for what, row in (
+        ("reservations", "02:00:00:00:00:0A,10.0.9.9,printer"),
+        ("clients", "10.0.9.9,02:00:00:00:00:0A"),
+    ):
+        with page.expect_download() as download:
+            page.get_by_role("button", name=f"Export {what}").click()
+        assert download.value.path().read_text().splitlines()[1].startswith(row)
 
 
 def test_long_names_and_many_subnets_leave_clients_on_the_first_screen(site: Site, page: Page) -> None:

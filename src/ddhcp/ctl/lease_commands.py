@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sys
-import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -71,20 +70,14 @@ def local_leases(daemon: Daemon, options: argparse.Namespace) -> Iterator[Object
 
 def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
     """Print all matching leases as CSV."""
-    from .formatting import date_and_time
-    from .spreadsheet import write
+    from .spreadsheet import write_leases
 
     is_local = options.here or options.copies
     nodes = {} if is_local else query_all_nodes(daemon)
     rows = map(with_vendor, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
     ranking, matches = Ranking(options.sort, None, is_descending=options.reverse), matcher(options.search or "")
     ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
-    now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
-    write(
-        sys.stdout,
-        ("address", "mac", "name", "state", "node", "vendor", "expires"),
-        ([*map(row.get, fields), date_and_time(now + row["expires_in_s"])] for row in ranking.rows()),
-    )
+    write_leases(sys.stdout, ranking.rows())
     warn_missing(nodes)
 
 

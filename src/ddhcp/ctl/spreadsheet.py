@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import re
+import time
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from typing import Any, TextIO
 from ..settings.addresses import read_ipv4, read_mac
 from ..settings.toml_syntax import decode
 from .connection import CtlError
+from .formatting import date_and_time
 
 MAX_ROWS = 32_768  # the entries of the shared configuration
 MAX_ERRORS = 20  # bad rows that are listed
@@ -184,6 +186,13 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
     ]
     write(file, ("mac", "address", "name"), sorted(filter(None, rows), key=str))
     return rows.count(None)
+
+
+def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]]) -> None:
+    """Write rows of the swarm's client list as CSV."""
+    now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
+    rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"])] for row in leases)
+    write(file, ("address", "mac", "name", "state", "node", "vendor", "expires"), rows)
 
 
 def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from typing import Final
 
 from ...core import Node, Pool, dotted
@@ -40,7 +41,7 @@ class ClientList:
     def page(self, first: int, limit: int, now: float, *, count_only: bool) -> Row:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
-        ``count_only``: return only the number of clients, which is ten times faster.
+        ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
         """
         leases, following = self._node.inspect.leases(first, limit)
         found = self._lease_query.result
@@ -64,7 +65,7 @@ class ClientList:
         ends += addresses[limit : limit + 1]
         shown = addresses[:limit]
         return {
-            **({"count": len(shown)} if count_only else {}),
+            **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": dotted(min(ends)) if ends else None,
             "nodes": self._nodes(),
@@ -114,6 +115,10 @@ def _is_newer(replica: StoredLease, listed: StoredLease | ReportedLease | None) 
         return listed is None
     is_reported = listed.client.state == "leased" and replica.chaddr.startswith(listed.client.mac)
     return replica.state == "leased" and not is_reported
+
+
+def _state(client: StoredLease | ReportedLease) -> str:
+    return client.state if isinstance(client, StoredLease) else client.client.state
 
 
 def _timestamp(reported_at: float, ago_s: int) -> float | None:

@@ -51,7 +51,8 @@ async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> R
     if isinstance(endpoint.handler, str):
         run = queries.command if endpoint.method == "GET" else queries.change
         return _json(await run(endpoint.handler, **arguments))
-    return _json(await endpoint.handler(queries, **arguments))
+    answer = await endpoint.handler(queries, **arguments)
+    return answer if isinstance(answer, Response) else _json(answer)
 
 
 async def _static_file(path: str, request: Request) -> Response:

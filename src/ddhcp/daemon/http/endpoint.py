@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ..api.arguments import RequestError
-from .json_schema import Schema
+from .json_schema import JSON, Schema, media_type
 
 MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
 
@@ -19,11 +19,11 @@ class Endpoint:
 
     method: str
     path: str
-    handler: str | Callable[..., Awaitable[dict[str, Any]]]  # a control command, or a method of Queries
+    handler: str | Callable[..., Awaitable[Any]]  # a control command, or a function of Queries and the arguments
     summary: str
     response: Schema
     parameters: Mapping[str, Schema] = field(default_factory=dict)  # in the query, unless the path names them
-    body: Schema | None = None  # a record; the control command validates its values
+    body: Schema | None = None  # a record, whose values the control command validates, or a file: the argument "data"
     errors: tuple[int, ...] = ()  # status codes besides those that every endpoint can return
 
     @property
@@ -39,7 +39,9 @@ class Endpoint:
         """Parse an HTTP request into its handler's keyword arguments. Raises :class:`RequestError`."""
         given = {**path, **self._query(query)}
         arguments = {name: _parse(name, given.get(name), schema) for name, schema in self.parameters.items()}
-        return arguments if self.body is None else arguments | _parse_body(body, self.body)
+        if self.body is None:
+            return arguments
+        return arguments | (_parse_body(body, self.body) if media_type(self.body) == JSON else {"data": body})
 
     def _query(self, query: Iterable[tuple[str, str]]) -> dict[str, str]:
         known = [name for name in self.parameters if not self.is_in_path(name)]

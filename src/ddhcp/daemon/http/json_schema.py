@@ -7,6 +7,8 @@ from typing import Any
 
 Schema = dict[str, Any]
 
+JSON = "application/json"
+
 
 def _typed(name: str, description: str = "", **keywords: Any) -> Schema:
     return {"type": name, **({"description": description} if description else {}), **keywords}
@@ -19,6 +21,12 @@ unsigned = partial(_typed, "integer", minimum=0)
 number = partial(_typed, "number")
 boolean = partial(_typed, "boolean")
 mapping = partial(_typed, "object")
+csv_file = partial(_typed, "string", contentMediaType="text/csv")
+
+
+def media_type(schema: Schema) -> str:
+    """Return the media type of a request or response body."""
+    return str(schema.get("contentMediaType", JSON))
 
 
 def array(items: Schema, description: str = "") -> Schema:

@@ -11,7 +11,7 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .access import CALLER, Access
-from .routes import CONFIG, PREFIX
+from .routes import PREFIX, UPLOADS
 from .static_files import FILES
 
 MAX_HEAD = 16384  # bytes of request line and headers
@@ -84,7 +84,7 @@ class RequestGuard:
                 message["headers"] = [*message["headers"], *HEADERS]
             await send(message)
 
-        is_config = (scope["method"], scope["path"]) == ("PUT", PREFIX + CONFIG)
+        is_config = (scope["method"], scope["path"].removeprefix(PREFIX)) in UPLOADS
         max_body, timeout_s = (MAX_CONFIG_BODY, CONFIG_TIMEOUT_S) if is_config else (MAX_BODY, BODY_TIMEOUT_S)
         rejection = _check_header_size(scope) or self._check(scope["method"], scope["path"], headers, max_body)
         if rejection is not None:

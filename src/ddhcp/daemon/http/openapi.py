@@ -7,7 +7,7 @@ from typing import Any
 
 from ... import __version__
 from .endpoint import Endpoint
-from .json_schema import Schema
+from .json_schema import Schema, media_type
 from .responses import ERROR
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
 
@@ -57,7 +57,7 @@ def _parameter(endpoint: Endpoint, name: str) -> dict[str, Any]:
 
 
 def _content(text: str, schema: Schema) -> dict[str, Any]:
-    return {"description": text, "content": {"application/json": {"schema": schema}}}
+    return {"description": text, "content": {media_type(schema): {"schema": schema}}}
 
 
 def _errors(*codes: int) -> dict[str, Any]:

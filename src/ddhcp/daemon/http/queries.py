@@ -22,7 +22,7 @@ from ...control_protocol.client_search import (
     with_vendor,
 )
 from ..api.arguments import RequestError
-from ..api.commands import API_VERSION, MAX_PAGE
+from ..api.commands import API_VERSION, LEASE_STATES, MAX_PAGE
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents
 from .access import CALLER
@@ -42,6 +42,8 @@ MAX_SCANS = 2  # concurrent scans, so that many searches slow each other rather 
 MAX_QUEUED_SCANS = 32
 SAMPLE_EVERY_S = 10
 SAMPLES = 360  # one hour
+ENDED_STATES = ("kept", "released", "expired")
+_FIRST_ADDRESS = IPv4Address(1)  # a list from address 0 would query the peers
 
 
 class Unavailable(Exception):
@@ -202,50 +204,62 @@ class Queries:
         key = ("clients", *arguments.items())
         return await self._cached(key, CLIENTS_TTL_S, lambda: self._scan(self._clients(**arguments)))
 
+    async def all_clients(self) -> Object:
+        """Return all clients of all nodes, by address."""
+
+        async def collect() -> Object:
+            pages = [page async for page in self._swarm_leases()]
+            return {"clients": [row for page in pages for row in page["leases"]], "nodes": pages[-1]["nodes"]}
+
+        return await self._scan(collect())
+
     async def _clients(
-        self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None
-    ) -> Object:
-        last, is_all = skip + limit, not (search or state or subnet)
-        ranking, matches = Ranking(sort, last, is_descending=descending), matcher(search)
+        self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None,
+        ended: bool | None = None, quick: bool = False,
+    ) -> Object:  # fmt: skip
+        states = {each for each in LEASE_STATES if state in (None, each) and ended in (None, each in ENDED_STATES)}
+        ranking, matches = Ranking(sort, skip + limit, is_descending=descending), matcher(search)
+        may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not (search or subnet))
         nodes: Object = {}
         uncounted = 0
-        async for answer in self._subnet_leases(subnet) if subnet else self._swarm_leases():
+        async for answer in self._subnet_leases(subnet, quick) if subnet else self._swarm_leases(quick=quick):
             nodes = answer["nodes"]
-            ranking.add(row for row in answer["leases"] if matches(row) and state in (None, row["state"]))
-            if is_all and is_in_order(sort, is_descending=descending) and ranking.total >= last:
-                uncounted = await self._count(answer["next"])
+            ranking.add(row for row in answer["leases"] if row["state"] in states and matches(row))
+            if may_stop_early and ranking.total >= skip + limit:
+                uncounted = 0 if quick else await self._count(answer["next"], states)
                 break
         return {
             "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + uncounted, "nodes": nodes,
         }  # fmt: skip
 
-    async def _count(self, after: object) -> int:
-        """Count the leases of all nodes, starting at address ``after``."""
+    async def _count(self, after: object, states: set[str]) -> int:
+        """Count the leases of all nodes that are in one of ``states``, starting at address ``after``."""
         total = 0
         for _ in range(MAX_STEPS):
             if after is None:
                 break
             answer = await self.command("leases", everywhere=True, count=True, limit=MAX_PAGE, after=after)
-            total += answer["count"]
+            total += sum(answer["states"].get(state, 0) for state in states)
             after = answer["next"]
         return total
 
-    async def _subnet_leases(self, subnet: str) -> AsyncIterator[Object]:
+    async def _subnet_leases(self, subnet: str, quick: bool) -> AsyncIterator[Object]:
         try:
             network = IPv4Network(subnet, strict=False)
         except ValueError:
             raise RequestError("subnet must be a network such as 10.0.5.0/24") from None
-        async for answer in self._swarm_leases(str(network.network_address)):
+        async for answer in self._swarm_leases(max(_FIRST_ADDRESS, network.network_address), quick=quick):
             yield answer | {"leases": [row for row in answer["leases"] if IPv4Address(row["address"]) in network]}
             if answer["next"] is not None and IPv4Address(answer["next"]) not in network:
                 return
 
-    async def _swarm_leases(self, after: str | None = None) -> AsyncIterator[Object]:
-        """Yield the leases of all nodes page by page, starting at address ``after``."""
-        for _ in range(PEER_POLLS):
+    async def _swarm_leases(self, first: IPv4Address = _FIRST_ADDRESS, *, quick: bool = False) -> AsyncIterator[Object]:
+        """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
+        for _ in range(0 if quick else PEER_POLLS):
             answer = await self.command("leases", everywhere=True, limit=1)
             if not answer["nodes"]["waiting"]:
                 break
+        after = str(first)
         for _ in range(MAX_STEPS):
             answer = await self.command("leases", everywhere=True, limit=ROWS_PER_STEP, after=after)
             yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}

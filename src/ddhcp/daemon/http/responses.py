@@ -297,6 +297,23 @@ _OUTCOME = {  # absent after a dry run
     ),
 }
 CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME)
+IMPORTED = with_optional(
+    record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
+    **_OUTCOME,
+)
+CHANGE_LOG = response(
+    version=unsigned("Current version of the shared configuration"),
+    log=array(
+        record(
+            **{name: schema for name, schema in _DIFFERENCE["properties"].items() if name != "api"},
+            at=number("Unix time"),
+            by=nullable(string('A UNIX user, or "token NAME"')),
+            node=string("Where the change was made"),
+            command=nullable(string()),
+        ),
+        "Newest first",
+    ),
+)
 CONFIG = response(toml=string(), version=unsigned(), local_only=unsigned("Omitted entries of this node's file"))
 CONFIG_APPLIED = with_optional(
     _DIFFERENCE,
@@ -305,7 +322,12 @@ CONFIG_APPLIED = with_optional(
     kept=unsigned("Entries kept although the document omits them"),
 )
 
-SUBNET_LISTS = {"ranges": array(string("FIRST-LAST")), "routers": array(ipv4()), "dns_servers": array(ipv4())}
+SUBNET_LISTS = {
+    "ranges": array(string("FIRST-LAST")),
+    "routers": array(ipv4()),
+    "dns_servers": array(ipv4()),
+    "relays": array(string("Address or network of relay agents")),
+}
 SUBNET = record(
     "Subnet",
     name=nullable(string()),
@@ -317,7 +339,6 @@ SUBNET = record(
     reservations=unsigned(),
     lease_time_s=unsigned("4294967295 means infinite"),
     interfaces=array(string()),
-    relays=array(string()),
     servers=array(string(), "Nodes that serve the subnet"),
 )
 SUBNETS = response(subnets=array(SUBNET))

@@ -6,14 +6,16 @@ from ...control_protocol.client_search import COLUMNS
 from ...swarm import MAX_NAME_BYTES
 from ..api.arguments import MAX_NUMBER, MAX_SEARCH
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
-from . import responses
+from . import responses, spreadsheets
 from .endpoint import Endpoint
-from .json_schema import boolean, integer, ipv4, record, string, unsigned, with_optional
+from .json_schema import boolean, csv_file, integer, ipv4, mapping, record, string, unsigned, with_optional
 from .queries import Queries
 
 PREFIX = "/api/v1"
 EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
 CONFIG = "/config"
+HOSTS_CSV = "/hosts.csv"
+UPLOADS = frozenset({("PUT", CONFIG), ("POST", HOSTS_CSV)})  # take larger bodies
 MAX_SKIPPED = 65536  # a sorted client list keeps all skipped rows in memory
 MAX_BLOCKS = 1 << 32
 
@@ -50,6 +52,8 @@ ENDPOINTS = (
         {
             "search": string("Part of an address, host name, vendor or node name", maxLength=MAX_SEARCH, default=""),
             "state": _STATE,
+            "ended": boolean("Only leases that have ended (true), or only the others (false)"),
+            "quick": boolean("Answer from what this node knows already; total then is a lower bound", default=False),
             "subnet": string("Only addresses in this network, such as 10.0.5.0/24", maxLength=MAX_SEARCH),
             "sort": string("Sort column", enum=list(COLUMNS), default="address"),
             "descending": boolean("Reverse the order", default=False),
@@ -57,6 +61,7 @@ ENDPOINTS = (
             "limit": _LIMIT,
         },
     ),
+    Endpoint("GET", "/clients.csv", spreadsheets.export_clients, "Export the clients of all nodes", csv_file()),
     Endpoint(
         "GET", "/leases", Queries.leases, "List this node's leases, by address", responses.LEASES,
         {
@@ -107,6 +112,15 @@ ENDPOINTS = (
         _ADDRESS, errors=(409,),
     ),
     Endpoint("DELETE", "/reservations/{address}", "unreserve", "Stop withholding an address", responses.HELD, _ADDRESS),
+    Endpoint("GET", HOSTS_CSV, spreadsheets.export_hosts, "Export the reservations", csv_file()),
+    Endpoint(
+        "POST", HOSTS_CSV, spreadsheets.import_hosts, "Add or change reservations on all nodes", responses.IMPORTED,
+        {
+            "source": string("File name for error messages", maxLength=255, default="input"),
+            "dry_run": _DRY_RUN | {"default": False},
+        },
+        body=csv_file("Columns mac, address and name"), errors=(409,),
+    ),
     Endpoint(
         "PUT", "/hosts/{mac}", "reserve-host", "Add or change a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
         body=with_optional(
@@ -134,7 +148,7 @@ ENDPOINTS = (
         responses.SUBNET_SETTINGS, _NETWORK, errors=(409,),
     ),
     Endpoint(
-        "PATCH", "/subnets/{network}", "set-subnet", "Change a subnet on all nodes; an empty value resets a setting",
+        "PATCH", "/subnets/{network}", "set-subnet", "Add or change a subnet on all nodes; an empty value is a reset",
         responses.CHANGE, _NETWORK, errors=(409,),
         body=with_optional(record(), **responses.SUBNET_LISTS, lease_time=_LEASE_TIME) | _NO_OTHER_KEYS,
     ),
@@ -154,6 +168,19 @@ ENDPOINTS = (
     Endpoint(
         "POST", f"{CONFIG}/rollback", "config-rollback", "Restore the previous shared configuration", responses.CHANGE,
         body=with_optional(record(), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
+    ),
+    Endpoint(
+        "PATCH", CONFIG, "config-set", "Change global settings on all nodes", responses.CHANGE, errors=(409,),
+        body=with_optional(record(values=mapping("By name; null restores the default")), dry_run=_DRY_RUN)
+        | _NO_OTHER_KEYS,
+    ),
+    Endpoint(
+        "GET", f"{CONFIG}/log", "config-log", "List the changes of the shared configuration", responses.CHANGE_LOG,
+        {"version": unsigned("Only this change, in full", maximum=MAX_NUMBER)}, errors=(404,),
+    ),
+    Endpoint(
+        "POST", f"{CONFIG}/restore", "config-restore", "Return to the state after a recorded change", responses.CHANGE,
+        body=with_optional(record(version=unsigned()), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint("POST", "/drain", "drain", "Flush leases to replicas, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),

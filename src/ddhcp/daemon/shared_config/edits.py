@@ -22,6 +22,7 @@ SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
     "routers": (dhcp.SUBNET_ROUTERS.name, OPT_ROUTER),
     "dns_servers": (None, OPT_DNS),
     "lease_time": (dhcp.LEASE_TIME.name, None),
+    "relays": (dhcp.SUBNET_RELAYS.name, None),
 }
 
 

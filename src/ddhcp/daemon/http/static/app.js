@@ -1,17 +1,19 @@
 // Entry point: decides when each panel is refreshed.
 
 import { get, identify } from "./api.js";
-import { refreshClients } from "./clients.js";
+import { refreshChangeLog } from "./change_log.js";
+import { refreshClients, showFirstClients } from "./clients.js";
 import { followEvents } from "./events.js";
 import { PoolMap } from "./map.js";
 import { refreshPeers } from "./peers.js";
 import { refreshReservations } from "./reservations.js";
+import "./spreadsheets.js";
 import { refreshCharts, refreshStatus } from "./status.js";
 import { refreshSubnets } from "./subnets.js";
 import { initTheme } from "./theme.js";
 import { signIn, token } from "./token.js";
 
-const INTERVAL_MS = { status: 2000, lists: 6000, charts: 10000, reservations: 60000 };
+const INTERVAL_MS = { status: 2000, lists: 6000, charts: 10000, configuration: 60000 };
 const MIN_PAUSE_MS = 400;
 const MAX_PAUSE_MS = 30000;
 const PAUSE_FACTOR = 4; // limits each panel to a fifth of the time, however expensive its query is
@@ -50,11 +52,12 @@ async function refreshStatusAndDependents() {
     map.show(null);
   }
   const state = JSON.stringify([status.instance, status.config]);
-  if (state !== configState) requestReservations();
+  if (state !== configState && configState !== null) refreshConfiguration();
   configState = state;
 }
 
-const requestReservations = poll(refreshReservations, INTERVAL_MS.reservations);
+const configurationPanels = [refreshReservations, refreshChangeLog].map((each) => poll(each, INTERVAL_MS.configuration));
+const refreshConfiguration = () => configurationPanels.forEach((request) => request());
 const panels = [
   poll(refreshStatusAndDependents, INTERVAL_MS.status, MIN_PAUSE_MS),
   ...[refreshSubnets, refreshClients, refreshPeers, () => map.refresh()].map((each) => poll(each, INTERVAL_MS.lists)),
@@ -63,15 +66,17 @@ const refreshPanels = () => panels.forEach((request) => request());
 
 if (token()) signIn(token(), identify).catch(console.warn);
 initTheme(() => map.repaint());
-poll(refreshCharts, INTERVAL_MS.charts)();
+await showFirstClients(); // before the other panels compete for the daemon's time
+refreshConfiguration();
 refreshPanels();
+poll(refreshCharts, INTERVAL_MS.charts)();
 followEvents(refreshPanels, (name) => {
-  if (/reload/.test(name)) requestReservations();
+  if (/reload/.test(name)) refreshConfiguration();
   if (/lease|address|block|client|peer|learning|decline|config|reload/.test(name)) refreshPanels();
 });
 document.addEventListener("visibilitychange", refreshPanels);
 // The user's own changes are shown without a pause.
 document.addEventListener("changed", () => {
-  refreshSubnets().catch(console.warn);
+  for (const refresh of [refreshStatus, refreshSubnets, refreshChangeLog]) refresh().catch(console.warn);
   refreshReservations().then(refreshClients, console.warn);
 });

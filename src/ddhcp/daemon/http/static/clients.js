@@ -3,7 +3,7 @@
 import { get, SLOW_TIMEOUT_MS } from "./api.js";
 import { button, byId, clipped, element, renderList, setNote, setText } from "./dom.js";
 import { explain } from "./explain.js";
-import { count, duration, nodeName, plain, shortList } from "./format.js";
+import { count, duration, nodeName, plain, plural, shortList } from "./format.js";
 import { isDenied, reserveWithOneClick } from "./reservations.js";
 
 const PAGE = 100;
@@ -18,11 +18,26 @@ const MISSING = {
   endless: "did not finish its list",
 };
 
-let query = { search: "", subnet: "", sort: "address", descending: false };
+let query = { search: "", subnet: "", ended: "false", sort: "address", descending: false };
 let wantedRows = PAGE;
 let previous = null; // fingerprints of the rows shown, to highlight changes
 let lastRequested = 0;
 let lastShown = 0;
+
+// Shows what this node knows already: the peers' leases and the total can take seconds on a large swarm.
+export async function showFirstClients() {
+  const requestedQuery = query;
+  const request = ++lastRequested;
+  const page = await get(`clients?${new URLSearchParams({ ...query, quick: true, limit: PAGE })}`).catch(console.warn);
+  if (!page?.clients.length || requestedQuery !== query || request < lastShown) return;
+  renderRows(page.clients);
+  setText("leases-total", "…");
+  setNote("leases-empty", "");
+}
+
+function renderRows(rows) {
+  renderList("leases", rows.map((row) => ({ ...row, denied: isDenied(row.mac) })), clientRow);
+}
 
 export async function refreshClients() {
   const requestedQuery = query;
@@ -47,14 +62,16 @@ export async function refreshClients() {
 const fingerprint = (row) => [row.address, row.mac, row.state, row.node, row.reserved].join();
 
 function render(rows, { total, nodes }) {
-  renderList("leases", rows.map((row) => ({ ...row, denied: isDenied(row.mac) })), clientRow);
+  renderRows(rows);
   previous = new Set(rows.map(fingerprint));
   setText("leases-total", count(total));
   byId("more").hidden = rows.length >= Math.min(total, MAX_ROWS);
   let note = total > MAX_ROWS && rows.length >= MAX_ROWS ? "Search or filter to find the other clients." : "";
-  if (!rows.length) note = query.search || query.subnet ? "No client matches the filter." : "No leases yet.";
+  const kind = query.ended === "true" ? "ended" : "current";
+  if (!rows.length) note = query.search || query.subnet ? `No client matches among the ${kind} leases.` : `No ${kind} leases.`;
   setNote("leases-empty", note);
   const gaps = nodes.missing.map((node) => `${nodeName(node)} ${MISSING[node.why] ?? node.why}`);
+  if (nodes.waiting) gaps.push(`${plural(nodes.waiting, "node")} still answering`);
   if (nodes.too_many_clients) gaps.unshift("the swarm has more clients than one node can list");
   setText("missing", gaps.length ? `The list may be incomplete: ${shortList(gaps)}.` : "");
 }
@@ -68,9 +85,9 @@ function reserveButton(row) {
 }
 
 function expiryCell({ state, expires_in_s: seconds }) {
-  if (state !== "leased") return clipped("td", "–", "num");
+  if (state !== "leased" && seconds >= 0) return clipped("td", "–", "num");
   const title = new Date(Date.now() + 1000 * seconds).toLocaleString();
-  return element("td", { class: "num expiry", title }, duration(seconds));
+  return element("td", { class: "num expiry", title }, seconds < 0 ? `${duration(-seconds)} ago` : duration(seconds));
 }
 
 function clientRow(row) {
@@ -93,6 +110,7 @@ function setQuery(changes, rows = PAGE) {
   previous = null;
   showSortOrder();
   setText("missing", "Loading…");
+  if (rows === PAGE && !query.search && query.sort === "address" && !query.descending) showFirstClients();
   refreshClients();
 }
 
@@ -116,4 +134,5 @@ byId("search").addEventListener("input", ({ target }) => {
   debounce = setTimeout(() => setQuery({ search: target.value.trim() }), DEBOUNCE_MS);
 });
 byId("subnet-filter").addEventListener("change", ({ target }) => setQuery({ subnet: target.value }));
+byId("ended-filter").addEventListener("change", ({ target }) => setQuery({ ended: target.value }));
 byId("more").addEventListener("click", () => setQuery({}, Math.min(MAX_ROWS, wantedRows + PAGE)));

@@ -4,6 +4,7 @@ import { get, SLOW_TIMEOUT_MS } from "./api.js";
 import { openForm } from "./change.js";
 import { button, byId, element, setText } from "./dom.js";
 import { duration, plain } from "./format.js";
+import { showHistory } from "./history.js";
 import { allow, deny, isDenied, reserve } from "./reservations.js";
 
 let latestRequest = 0;
@@ -15,16 +16,16 @@ export async function explain(subject) {
   byId("why").showModal();
   const explanation = await get(`explain/${encodeURIComponent(subject)}`, SLOW_TIMEOUT_MS)
     .catch((error) => ({ because: [error.message] }));
-  if (request === latestRequest) render(explanation);
+  if (request === latestRequest) render(explanation, subject);
 }
 
-function render({ because, decisions = [], clients = [], lease, mac }) {
+function render({ because, decisions = [], clients = [], lease, mac }, subject) {
   byId("why-list").replaceChildren(...because.map((line) => element("li", {}, plain(line))));
   byId("past-list").replaceChildren(...decisions.toReversed().map(decisionLine));
   byId("past").hidden = !decisions.length;
   const active = [lease, ...clients].find((row) => row?.state === "leased");
   const device = active ?? { mac };
-  const actions = [];
+  const actions = subject ? [button("History", () => showHistory(subject))] : [];
   if (device.mac) {
     actions.push(button(device.reserved ? "Edit reservation" : "Reserve", () => reserve(device)));
     actions.push(isDenied(device.mac) ? button("Allow", () => allow(device.mac)) : button("Deny", () => deny(device.mac)));

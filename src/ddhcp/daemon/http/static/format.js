@@ -31,3 +31,8 @@ export function duration(seconds) {
   const rest = Math.floor((total % size) / subsize);
   return `${Math.floor(total / size)}${unit}${rest ? ` ${rest}${subunit}` : ""}`;
 }
+
+export function dateAndTime(unixTime) {
+  const at = new Date(1000 * unixTime);
+  return `${at.toLocaleDateString("en-CA")} ${at.toLocaleTimeString("en-GB", { timeStyle: "short" })}`;
+}

@@ -1,7 +1,8 @@
 // The redundancy panel: whether this node's leases would survive its failure.
 
-import { byId, element, renderList, setText } from "./dom.js";
-import { count, duration, nodeName, plural } from "./format.js";
+import { openForm } from "./change.js";
+import { button, byId, element, renderList, setText } from "./dom.js";
+import { count, duration, nodeName, plain, plural } from "./format.js";
 
 const MAX_NODES = 12;
 const PILL_STATES = { up: "ok", unreachable: "warning", down: "failing" };
@@ -30,6 +31,42 @@ function nodePill(node) {
   return element("li", { class: "pill", "data-state": PILL_STATES[node.state], title: text }, text);
 }
 
+const needsAttention = (peer) => (peer.phase ? peer.phase !== "normal" : peer.state !== "up");
+
+function partnerRow(peer) {
+  const name = nodeName(peer);
+  const action = (text, open) => button(text, () => open(peer), { "aria-label": `${text}: ${name}` });
+  const ends = peer.ends ? ` Ends in ${peer.ends}.` : "";
+  return element("li", {},
+    element("p", {}, element("strong", {}, `${name}: ${peer.phase}. `), plain(peer.meaning ?? "") + ends),
+    element("div", { class: "tools" },
+      peer.state === "unreachable" ? action("Declare down", declareDown) : "",
+      peer.state === "up" ? "" : action("Retire", retire)));
+}
+
+function declareDown(peer) {
+  openForm({
+    title: `Declare ${nodeName(peer)} down`,
+    help: "This node takes over its free addresses. First make sure that it is off: if it still serves clients, "
+      + "two of them can get the same address.",
+    action: "Declare down",
+    isDestructive: true,
+    done: `${nodeName(peer)} is declared down.`,
+    request: () => ({ method: "POST", path: `peers/${encodeURIComponent(peer.address)}/down` }),
+  });
+}
+
+function retire(peer) {
+  openForm({
+    title: `Retire ${nodeName(peer)}`,
+    help: "For a server that is off and will not return. Its addresses are taken over, and it no longer counts as missing.",
+    action: "Retire",
+    isDestructive: true,
+    done: `${nodeName(peer)} is retired.`,
+    request: () => ({ method: "POST", path: `peers/${encodeURIComponent(peer.address)}/retire` }),
+  });
+}
+
 // `status` is null while the daemon is unreachable.
 export function renderRedundancy(status) {
   const [state, headline, detail] = assess(status);
@@ -40,4 +77,8 @@ export function renderRedundancy(status) {
   const nodes = status?.redundancy ? [self, ...status.redundancy.peers] : [];
   nodes.sort((a, b) => (a.state === "up") - (b.state === "up") || nodeName(a).localeCompare(nodeName(b)));
   renderList("nodes", nodes.slice(0, MAX_NODES), nodePill);
+  // Only what is shown, so that the buttons are not replaced at every refresh.
+  const shown = ({ name, address, state, phase, meaning, ends_s: ends }) =>
+    ({ name, address, state, phase: phase ?? state, meaning, ends: ends && duration(ends) });
+  renderList("partners", (status?.redundancy?.peers ?? []).filter(needsAttention).map(shown), partnerRow);
 }

@@ -7,12 +7,13 @@ import { count, ipv4Number, plain } from "./format.js";
 import { hasWriteToken } from "./token.js";
 
 const MAX_SHOWN = 200;
-const SEARCHED = ["name", "hostname", "address", "mac"];
+const SEARCHED = ["name", "hostname", "device_name", "address", "mac"];
 const MAC_FIELD = { label: "MAC address", name: "mac", required: true, placeholder: "02:00:5e:10:00:01" };
 const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
 
 let reservations = [];
 let denied = [];
+let isPartial = false; // further pages are loading
 let latestRequest = 0;
 
 export const isDenied = (mac) => denied.some((row) => row.mac === mac);
@@ -20,16 +21,23 @@ export const isDenied = (mac) => denied.some((row) => row.mac === mac);
 export async function refreshReservations() {
   const request = ++latestRequest;
   const pages = [];
-  for (let skip = 0; skip !== null; skip = pages.at(-1).next) pages.push(await get(`reservations?skip=${skip}`));
-  if (request !== latestRequest) return;
+  for (let skip = 0; skip !== null; skip = pages.at(-1).next) {
+    pages.push(await get(`reservations?skip=${skip}`));
+    if (request !== latestRequest) return;
+    if (!reservations.length || pages.at(-1).next === null) show(pages);
+  }
+}
+
+function show(pages) {
+  isPartial = pages.at(-1).next !== null;
   const all = (key) => pages.flatMap((page) => page[key]);
   const shared = all("shared").map((row) => ({ ...row, shared: true }));
   const sharedMacs = new Set(shared.map((row) => row.mac));
   const others = all("hosts")
     .filter((host) => !(host.shared && host.macs.some((mac) => sharedMacs.has(mac))))
     .map((host) => ({ ...host, mac: host.macs.join(", ") || null, isReadOnly: true }));
-  const order = (row) => ipv4Number(row.address ?? "255.255.255.255");
-  reservations = [...shared, ...others].sort((a, b) => order(a) - order(b));
+  const withOrder = (row) => ({ ...row, order: ipv4Number(row.address ?? "255.255.255.255") });
+  reservations = [...shared, ...others].map(withOrder).sort((a, b) => a.order - b.order);
   denied = all("denied");
   render();
 }
@@ -42,9 +50,9 @@ function render() {
 function renderMatches(id, rows, renderRow, emptyText) {
   const normalise = (text) => (text ?? "").trim().toLowerCase().replace(/[:-]/g, "");
   const search = normalise(byId(`${id}-search`).value);
-  const matches = rows.filter((row) => SEARCHED.some((key) => normalise(row[key]).includes(search)));
+  const matches = !search ? rows : rows.filter((row) => SEARCHED.some((key) => normalise(row[key]).includes(search)));
   renderList(id, matches.slice(0, MAX_SHOWN), renderRow);
-  setText(`${id}-total`, count(matches.length));
+  setText(`${id}-total`, isPartial ? "…" : count(matches.length));
   let note = matches.length > MAX_SHOWN ? `Showing the first ${MAX_SHOWN}. Search to find the others.` : "";
   if (!matches.length) note = rows.length ? "No entry matches the search." : emptyText;
   setNote(`${id}-empty`, note);
@@ -59,7 +67,7 @@ function reservationRow(row) {
   const action = (text, open) => button(text, () => open(row), { "aria-label": `${text} reservation of ${row.mac}` });
   const tools = row.isReadOnly ? [origin(row)] : [action("Edit", editReservation), action("Remove", removeReservation)];
   return element("li", {},
-    clipped("span", row.hostname || row.name),
+    clipped("span", row.hostname || row.name || row.device_name),
     clipped("span", row.deny ? "denied" : row.address, "mono"),
     clipped("span", row.mac, "mono quiet"),
     element("div", { class: "tools" }, ...tools),
@@ -67,8 +75,9 @@ function reservationRow(row) {
 }
 
 function deniedRow(row) {
+  const label = [row.mac, row.name].filter(Boolean).join(" ");
   const tool = row.shared ? button("Allow", () => allow(row.mac), { "aria-label": `Allow ${row.mac}` }) : origin(row);
-  return element("li", {}, clipped("span", row.mac, "mono"), element("div", { class: "tools" }, tool));
+  return element("li", {}, clipped("span", label, "mono"), element("div", { class: "tools" }, tool));
 }
 
 function reservationForm(title, row, extraArguments = {}) {
@@ -101,7 +110,7 @@ export function reserve({ mac, address, hostname }) {
 
 // Once the token is known, reserves the address without confirmation. A client's own name is never adopted unreviewed.
 export function reserveWithOneClick(client) {
-  const isImmediate = hasWriteToken() && !client.reserved && !reservations.some((row) => row.mac === client.mac);
+  const isImmediate = hasWriteToken() && !isPartial && !client.reserved && !reservations.some((row) => row.mac === client.mac);
   reserve(isImmediate ? { ...client, hostname: null } : client);
   if (isImmediate) submitForm();
 }

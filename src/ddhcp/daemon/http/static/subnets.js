@@ -7,14 +7,21 @@ import { count, duration, plain } from "./format.js";
 
 const WARNING_PERCENT = 80;
 const CRITICAL_PERCENT = 95;
-const LABELS = { ranges: "Address ranges", routers: "Routers", dns_servers: "DNS servers", lease_time: "Lease time" };
+const LABELS = {
+  ranges: "Address ranges", routers: "Routers", dns_servers: "DNS servers", lease_time: "Lease time", relays: "Relay agents",
+};
+const NEW_PLACEHOLDERS = { ranges: "the whole network", relays: "none: a node has an interface in this network" };
+
+let networks = [];
 
 const label = ({ name, network }) => (name && name !== network ? `${network} ${plain(name)}` : network);
 const percentUsed = ({ free, size }) => (size ? (100 * (size - free)) / size : 0);
 const splitList = (text) => text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/).filter(Boolean);
+const toSetting = ([name, text]) => [name, name === "lease_time" ? text : splitList(text)];
 
 export async function refreshSubnets() {
   const { subnets } = await get("subnets", SLOW_TIMEOUT_MS);
+  networks = subnets.map((subnet) => subnet.network);
   // The list scrolls, so nearly full subnets go first.
   const urgency = (subnet) => Math.max(WARNING_PERCENT - 1, percentUsed(subnet));
   renderList("subnets", subnets.toSorted((a, b) => urgency(b) - urgency(a)), subnetRow);
@@ -54,7 +61,7 @@ async function edit(subnet) {
   const path = `subnets/${subnet.network}`;
   const settings = await get(path);
   const effective = { ...subnet, lease_time: duration(subnet.lease_time_s) };
-  const asText = (value) => [value ?? []].flat().join(", ");
+  const asText = (value) => [value ?? []].flat().join(", ").replaceAll("/32", "");
   const fields = Object.entries(LABELS).map(([name, text]) => {
     const disabled = settings.local.includes(name);
     const value = asText(settings[name]);
@@ -72,8 +79,26 @@ async function edit(subnet) {
       // Only edited fields are sent, so that a concurrent change to another field survives.
       const edited = Object.entries(values)
         .filter(([name, text]) => text !== asText(settings[name]))
-        .map(([name, text]) => [name, name === "lease_time" ? text : splitList(text)]);
+        .map(toSetting);
       return edited.length ? { method: "PATCH", path, body: Object.fromEntries(edited) } : null;
     },
   });
 }
+
+byId("add-subnet").addEventListener("click", () => openForm({
+  title: "Add a subnet",
+  help: "Applies to all nodes. Clients are served on a node's own interface in this network, or through relay agents. "
+    + "Separate values with commas.",
+  fields: [
+    { name: "network", label: "Network", required: true, placeholder: "10.0.5.0/24", pattern: "\\s*[0-9.]+/[0-9.]+\\s*" },
+    ...Object.entries(LABELS).map(([name, text]) => ({ name, label: text, placeholder: NEW_PLACEHOLDERS[name] ?? "default" })),
+  ],
+  action: "Add",
+  done: "Subnet added.",
+  request({ network, ...values }) {
+    if (networks.includes(network)) throw new Error(`${network} exists already; use its Edit button.`);
+    // Empty fields are left out, as they would reset the settings of a subnet that someone has just added.
+    const given = Object.entries(values).filter(([, text]) => text).map(toSetting);
+    return { method: "PATCH", path: `subnets/${network}`, body: given.length ? Object.fromEntries(given) : { ranges: [] } };
+  },
+}));

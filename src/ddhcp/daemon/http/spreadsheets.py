@@ -1,0 +1,51 @@
+"""Import and export CSV over HTTP, in the same format as ``ddhcpctl``."""
+
+from __future__ import annotations
+
+import io
+from typing import Any
+
+from starlette.responses import Response
+
+from ...ctl.connection import CtlError
+from ...ctl.spreadsheet import read_reservations, write_leases, write_reservations
+from ..api.arguments import RequestError
+from .queries import Queries
+
+OMITTED = "ddhcp-omitted"  # a response header that says what an export lacks
+
+
+async def import_hosts(queries: Queries, *, data: bytes, source: str, dry_run: bool) -> dict[str, Any]:
+    """Add or update reservations from a CSV file. A bad row changes nothing."""
+    try:
+        sheet = read_reservations(data, source)
+    except CtlError as error:
+        raise RequestError(str(error)) from None
+    answer = await queries.change("import-hosts", hosts=sheet.hosts, dry_run=dry_run)
+    return answer | {"ignored_columns": sheet.ignored_columns}
+
+
+async def export_hosts(queries: Queries) -> Response:
+    """Return the reservations that are in force on this node."""
+    hosts, skip = [], 0
+    while skip is not None:
+        page = await queries.command("reservations", skip=skip)
+        hosts += page["hosts"]
+        skip = page["next"]
+    file = io.StringIO()
+    left_out = write_reservations(file, hosts)
+    return _csv(file, f"{left_out} host(s) that are denied or have no MAC address" if left_out else "")
+
+
+async def export_clients(queries: Queries) -> Response:
+    """Return the leases of all nodes."""
+    found, file = await queries.all_clients(), io.StringIO()
+    write_leases(file, found["clients"])
+    nodes = found["nodes"]
+    is_incomplete = nodes["missing"] or nodes["waiting"] or nodes["too_many_clients"]
+    return _csv(file, "clients of nodes that did not report all of theirs" if is_incomplete else "")
+
+
+def _csv(file: io.StringIO, omitted: str) -> Response:
+    headers = {"cache-control": "no-store"} | ({OMITTED: omitted} if omitted else {})
+    return Response(file.getvalue(), media_type="text/csv", headers=headers)
