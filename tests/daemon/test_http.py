@@ -12,7 +12,6 @@ import random
 import select
 import socket
 import ssl
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -43,6 +42,7 @@ from ddhcp.settings.listen_address import ListenAddress, parse_listen
 from ddhcp.swarm import SwarmCodec
 from ddhcp.system.clock import boot_time
 from support.bridged import BridgedNode
+from support.certificates import make_certificate
 
 POOL = Pool(0x0A000000, 20, 32)
 TOKEN = "a-token-that-nobody-guesses"
@@ -516,7 +516,6 @@ def test_invalid_listen_addresses_are_rejected(text: str) -> None:
     [
         (b"short", 0o600, "16 to 512"),
         (b"two words are not a token", 0o600, "one word"),
-        (b"", 0o600, "empty"),
         (f"ann {TOKEN}\nbob short".encode(), 0o600, "line 2"),
         (f"ann {TOKEN}\nbob {TOKEN}".encode(), 0o600, "line 2 repeats"),
         (b"x" * 100_000, 0o600, "larger than"),
@@ -545,6 +544,7 @@ def test_bad_token_files(tmp_path: Path, content: bytes | None, mode: int, words
         (f"#{TOKEN}\n", {f"#{TOKEN}": "token"}),
         (f"# staff\r\n\r\nzoë:\t{TOKEN}  # laptop\r\n{READER}", {TOKEN: "zoë", READER: "token"}),
         (f"#ann {TOKEN}\n", {}),
+        ("", {}),
     ],
 )
 def test_token_files(tmp_path: Path, text: str, tokens: dict[str, str], encoding: str) -> None:
@@ -574,18 +574,21 @@ def test_tokens_are_added_and_revoked_without_a_restart(serve: Serve, daemon: Da
     assert act(server, "/api/v1/drain", "POST")[0] == 401
 
 
+def test_revoking_a_token_ends_its_event_stream(serve: Serve, daemon: Daemon) -> None:
+    tokens = {TOKEN: "ann"}
+    server = serve(access=Access(Watched(lambda: tokens), is_open=False))
+    with contextlib.closing(http.client.HTTPConnection(*server.address, timeout=TIMEOUT_S)) as connection:
+        connection.request("GET", "/api/v1/events/stream", headers={"Authorization": f"Bearer {TOKEN}"})
+        stream = connection.getresponse()
+        assert stream.readline().startswith(b"retry")
+        tokens.clear()
+        daemon.log.write(logging.WARNING, "http-closed", {"advice": "secret"})
+        assert b"secret" not in stream.read()
+
+
 def events_after_a_request(server: HttpServer) -> Any:
     ask(server, "/api/v1/peers")  # the main loop writes pending log events first
     return ask(server, "/api/v1/events")[1]["events"]
-
-
-def make_certificate(directory: Path, *key_options: str) -> tuple[str, str]:
-    directory.mkdir(exist_ok=True)
-    cert, key = str(directory / "cert"), str(directory / "key")
-    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
-    command += " -addext subjectAltName=IP:127.0.0.1"
-    subprocess.run([*command.split(), "-out", cert, "-keyout", key, *(key_options or ["-nodes"])], check=True)
-    return cert, key
 
 
 def test_https_survives_bad_clients_and_a_renewal_of_its_certificate(serve: Serve, tmp_path: Path) -> None:

@@ -48,7 +48,7 @@ def test_included_files(
     monkeypatch.setattr("os.path.exists", lambda path: Path(path).is_relative_to(tmp_path) and Path(path).exists())
     result = Imported(tmp_path, files | host_files("a.conf", "b.bak", "c.dpkg-old", "d.conf~", "#e#"), LAN, GUEST)
     assert sorted(each["hostname"] for each in result.document.get("reservation", ())) == names.split()
-    assert result.notes == []
+    assert ["another file instead" in note for note in result.notes] == [True] * (files.get("dnsmasq.conf") == "bad")
 
 
 def served(result: Imported) -> list[str]:

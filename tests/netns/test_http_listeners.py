@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import json
 import socket
+import ssl
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -16,6 +18,7 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.network import NETNS_DIRECTORY
 from ddhcp.testbed.waiting import wait_until
+from support.certificates import make_certificate
 
 pytestmark = pytest.mark.netns
 
@@ -108,3 +111,26 @@ def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh
     ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
     wait_until(lambda: status("/healthz") == 200, PATIENCE_S, "HTTP on the new interface")
     assert "http-error" not in node.read_log()
+
+
+def test_a_change_over_https_is_recorded_with_the_tokens_name(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    mesh, (cert, key) = make_mesh(1), make_certificate(tmp_path)
+    add_management_link(layout.node_namespace(0))
+    for name, text in (("tokens", f"ann {'a' * 16}\nbob {'b' * 16}\n"), ("keys", "5a" * 32)):
+        (tmp_path / name).touch(0o600)
+        (tmp_path / name).write_text(text)
+    node = mesh.start(
+        0, "-L", f"--key-file={tmp_path}/keys", f"--http={MANAGEMENT}:8067", f"--http-token-file={tmp_path}/tokens",
+        f"--http-cert-file={cert}", f"--http-key-file={key}",
+    )  # fmt: skip
+    wait_until(lambda: " started" in node.read_log(), PATIENCE_S, "the daemon")
+    trust = ssl.create_default_context(cafile=cert)
+    trust.check_hostname = False
+    with contextlib.closing(http.client.HTTPSConnection(MANAGEMENT, 8067, timeout=PATIENCE_S, context=trust)) as tls:
+        for token, last in (("a", "01"), ("b", "02")):  # on one connection
+            tls.request(
+                "PUT", f"/api/v1/denied/02:00:00:00:00:{last}", headers={"Authorization": f"Bearer {token * 16}"}
+            )
+            assert json.load(tls.getresponse())["counts"]["added"] == 1
+        tls.request("GET", "/api/v1/config/log", headers={"Authorization": f"Bearer {'a' * 16}"})
+        assert [entry["by"] for entry in json.load(tls.getresponse())["log"]] == ["token bob", "token ann"]

@@ -59,7 +59,12 @@ class _Readers:
         directory, defaults = given.with_name("dnsmasq.d"), given.parent / "default" / "dnsmasq"
         if given.name == "dnsmasq.conf" and defaults.is_file():
             self._formats.add(Format.DNSMASQ)
-            return [given] if debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq) else []
+            if debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq):
+                return [given]
+            if self._files.read(given) is not None:
+                cause = f"not imported, as {defaults} makes dnsmasq read another file instead"
+                self._model.note(Location(str(given)), "", cause, Severity.OPERATION)
+            return []
         if given.name == "dnsmasq.conf" and directory.is_dir():  # a copy without the defaults file
             return [given, *_without_backups(directory)]
         companion = {

@@ -11,6 +11,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from ..logs.recent import RecentEvents
+from .access import Access
 from .endpoint import MAX_DIGITS
 from .middleware import error_response
 
@@ -22,8 +23,9 @@ BATCH = 100
 class EventStreams:
     """The open server-sent event streams. All methods run in the HTTP thread."""
 
-    def __init__(self, recent: RecentEvents) -> None:
+    def __init__(self, recent: RecentEvents, access: Access) -> None:
         self._recent = recent
+        self._access = access
         self._open = 0
         self._is_stopping = False
         self._changed = asyncio.Event()
@@ -39,14 +41,14 @@ class EventStreams:
         elif instance:
             after = 0  # the ID predates a restart
         self._open += 1  # counted before sending starts, so that simultaneous requests respect the limit
-        return _EventResponse(self._follow(after), self._on_close)
+        return _EventResponse(self._follow(after, request.headers.get("authorization", "")), self._on_close)
 
     def _on_close(self) -> None:
         self._open -= 1
 
-    async def _follow(self, after: int) -> AsyncIterator[bytes]:
+    async def _follow(self, after: int, authorization: str) -> AsyncIterator[bytes]:
         yield b"retry: 2000\n: connected\n\n"
-        while not self._is_stopping:
+        while not self._is_stopping and self._access.caller(authorization).may_read:  # the token may get revoked
             changed = self._changed
             events, missed = self._recent.after(after, BATCH)
             if missed:

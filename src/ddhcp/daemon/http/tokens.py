@@ -27,7 +27,10 @@ def name_of(given: str, tokens: Tokens) -> str | None:
 
 
 def read_tokens(path: str) -> Tokens:
-    """Read a token file that is not world-readable. Raises :class:`StartError`, which never quotes the content."""
+    """Read a token file that is not world-readable. Raises :class:`StartError`, which never quotes the content.
+
+    A file without tokens is valid, or else the last one could not be revoked.
+    """
     content, _ = read_secret(Path(path), "token file", "openssl rand -hex 24", MAX_FILE_BYTES)
     if len(content) > MAX_FILE_BYTES:
         raise StartError(f"token file {path} is larger than {MAX_FILE_BYTES >> 10} kB; is it the right file?")
@@ -36,8 +39,6 @@ def read_tokens(path: str) -> Tokens:
     except UnicodeDecodeError:
         raise StartError(f"token file {path} is not plain text") from None
     entries = {number: words for number, words in enumerate(lines, 1) if words}
-    if not entries:
-        raise _malformed(path, "it is empty")
     if len(entries) == 1 and _is_token(only := " ".join(*entries.values())):
         return {only: UNNAMED}  # the format of earlier releases, in which a token may start with "#"
     tokens: dict[str, str] = {}
@@ -47,7 +48,10 @@ def read_tokens(path: str) -> Tokens:
         words = words[: next((at for at, word in enumerate(words) if word == "#"), None)]
         name, token = words[0].removesuffix(":") if words[1:] else UNNAMED, words[-1]
         if len(words) > 2 or not _is_token(token) or not (0 < len(name) <= MAX_NAME and name.isprintable()):
-            raise _malformed(path, f"see line {number}")
+            raise StartError(
+                f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters per line, "
+                f"optionally after a name without spaces; see line {number}"
+            )
         if tokens.setdefault(token, name) != name:
             raise StartError(f"token file {path}: line {number} repeats an earlier token; give each name its own")
     return tokens
@@ -55,10 +59,3 @@ def read_tokens(path: str) -> Tokens:
 
 def _is_token(text: str) -> bool:
     return MIN_TOKEN <= len(text) <= MAX_TOKEN and text.isascii() and text.isprintable() and " " not in text
-
-
-def _malformed(path: str, detail: str) -> StartError:
-    return StartError(
-        f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters per line, "
-        f"optionally after a name without spaces; {detail}"
-    )

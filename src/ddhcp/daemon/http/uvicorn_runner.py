@@ -77,7 +77,7 @@ class UvicornRunner:
         self._recent = recent
         self._report = report
         self._queries = Queries(request_queue, recent)
-        self._streams = EventStreams(recent)
+        self._streams = EventStreams(recent, access)
         self._requests: Labelled = {}
         render_metrics = partial(exposition, histograms=histograms, requests=self._requests)
         app = RequestGuard(

@@ -1,0 +1,16 @@
+"""Self-signed TLS certificates."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+
+def make_certificate(directory: Path, *key_options: str) -> tuple[str, str]:
+    """Write a certificate for 127.0.0.1 and its key, and return their paths."""
+    directory.mkdir(exist_ok=True)
+    cert, key = str(directory / "cert"), str(directory / "key")
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
+    command += " -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([*command.split(), "-out", cert, "-keyout", key, *(key_options or ["-nodes"])], check=True)
+    return cert, key
