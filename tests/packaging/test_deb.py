@@ -13,14 +13,17 @@ import time
 import urllib.request
 import warnings
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.lan import new_clients
+from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
+from support.hosts import Switch
 from support.machine import Machine, NoInit, run
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -37,14 +40,20 @@ CONFIGURATION = 'server-interface = "server0"\nclient-interfaces = ["client0"]\n
 @pytest.fixture
 def machine(isolated: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     """A fresh installation for each test, because booting changes the machine and tests run in any order."""
+    with installed(tmp_path_factory.mktemp("machine")) as made:
+        yield made
+
+
+@contextmanager
+def installed(directory: Path) -> Iterator[Machine]:
     architecture = run("dpkg", "--print-architecture").strip()
     package = next((ROOT / "dist").glob(f"ddhcp_*_{architecture}.deb"), None)
     assert package is not None, "no package in dist/; run make deb first (make test-all does)"
-    made = Machine(tmp_path_factory.mktemp("machine"))
+    made = Machine(directory)
     made.path("/var/ddhcp.deb").write_bytes(package.read_bytes())
     made.run("dpkg", "--install", "--force-depends", "/var/ddhcp.deb")
-    yield made
-    made.close()
+    with closing(made):
+        yield made
 
 
 def test_programs_pages_and_completions_are_installed(machine: Machine) -> None:
@@ -207,6 +216,44 @@ def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> No
     assert address in run_there("ddhcpctl", "leases")
     run_there("systemctl", "stop", "ddhcp@mesh")
     assert machine.path("/var/lib/ddhcp/mesh/leases.sqlite").stat().st_size > 0
+
+
+def test_from_the_package_to_a_pair_of_services(machine: Machine, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """The first server begins with flags. Both must come back after a reboot, and keep every client's address."""
+    with installed(tmp_path_factory.mktemp("second")) as second, closing(Switch(tmp_path_factory.mktemp("lan"))) as lan:
+        networks = {
+            each: Path(f"/proc/{lan.host(name, address).pid}/ns/net")
+            for each, name, address in ((machine, "attic", "192.168.1.2"), (second, "cellar", "192.168.1.3"))
+        }
+
+        def there(server: Machine, command: str) -> str:
+            with kernel.entered(networks[server]):
+                return server.run("env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-ec", command)
+
+        try:
+            for server, network in networks.items():
+                with kernel.entered(network):
+                    server.boot()
+        except NoInit as problem:  # tests/netns/test_setup.py covers machines without systemd
+            warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
+            return
+        clients = new_clients(8)
+        there(machine, "ddhcp -d -c eth0 -i eth0 --range 192.168.1.20-192.168.1.59")
+        assert lan.lease(clients[:4])
+        result = json.loads(there(machine, "ddhcp init --json"))
+        assert result["unit"] == "ddhcp@lan"
+        there(second, result["join_command"])
+        with urllib.request.urlopen(result["dashboard"], timeout=TIMEOUT_S) as page:
+            assert page.read().startswith(b"<!doctype html>")
+
+        for server, network in networks.items():
+            with kernel.entered(network):
+                server.reboot()
+            there(server, "systemctl is-active ddhcp@lan")
+        assert all(client.mac.hex(":") in there(second, "ddhcpctl leases --json") for client in clients[:4])
+        assert lan.lease(clients)
+        assert not any(map(has_lost_lease, clients))
+        assert len({client.address & 255 for client in clients} & set(range(20, 60))) == len(clients)
 
 
 def state(machine: Machine) -> tuple[str, str]:

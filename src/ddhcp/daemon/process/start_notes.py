@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ...control_protocol.protocol import default_socket_path
 from ...settings import Settings, schema
-from ...settings.listen_address import parse_listen
+from ...settings.listen_address import ListenAddress, parse_listen
 from ...store.location import other_stores
 from ..logs.event_log import EventLog
 
@@ -27,10 +27,15 @@ def report_start(settings: Settings, control: Path, store: Path | None, log: Eve
         print(f"Status     {ctl} status\nDashboard  {_dashboard(settings)}", flush=True)
 
 
+def dashboard_url(settings: Settings, address: ListenAddress) -> str:
+    """Return the URL of the dashboard at a TCP address."""
+    return f"{'https' if settings[schema.HTTP_CERT_FILE] else 'http'}://{address}/"
+
+
 def _dashboard(settings: Settings) -> str:
     listen = settings[schema.HTTP_LISTEN]
     if listen is None:
         return "off; --http 8067 turns it on"
     address = parse_listen(listen)
-    place = str(address) if address.path is not None else f"http://{address}/"
+    place = str(address) if address.path is not None else dashboard_url(settings, address)
     return place if settings[schema.HTTP_TOKEN_FILE] else f"{place} (read-only without --http-token-file)"

@@ -31,6 +31,7 @@ from ..api.health import FAILING
 from ..http.service import require_libraries
 from ..links.interfaces import interface_with_address
 from ..process.swarm_keys import signing_secret
+from ..shared_config import document
 from . import first_policy, join_token, summary
 from .arguments import DASHBOARD_PORT, addresses, build_parser
 from .dialogue import Dialogue
@@ -306,7 +307,11 @@ class _Setup:
         return self._wait(lambda status: not status["learning"] and status["health"] != FAILING, READY_TIMEOUT_S)
 
     def _has_policy(self, status: Object) -> bool:
-        return not summary.lacks_policy(status) or "[[subnet]]" in self._instance.daemon.ask("config-show")["toml"]
+        """Return whether the shared configuration names addresses, even if none in this server's network."""
+        if not summary.lacks_policy(status):
+            return True
+        shared = document.read(self._instance.daemon.ask("config-show")["toml"], "the shared configuration")
+        return first_policy.names_addresses(shared.values)
 
     def _add_own_network(self, link: Link) -> None:
         """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""

@@ -23,6 +23,12 @@ def is_blank(policy: Mapping[str, str]) -> bool:
     return all(key.startswith((RESERVATION, DENY)) for key in policy)
 
 
+def names_addresses(policy: Mapping[str, str]) -> bool:
+    """Return whether the entries of a shared configuration say which addresses to lease."""
+    scalars = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)
+    return any(key in scalars or key.startswith(f"{dhcp.SUBNET.name} ") for key in policy)
+
+
 def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRange:
     """Leave room for static addresses at both ends of the network, but include the ``leased`` ones."""
     size = network.num_addresses
@@ -50,12 +56,9 @@ def compose(
     the subnet, where the dashboard changes it. Raises :class:`StartError`.
     """
     policy = {**earlier, **{key: json.dumps(value) for key, value in values.items()}}
-    names_addresses = any(
-        key in (schema.NETWORK_SETTING.key, dhcp.RANGES.key) or key.startswith(f"{dhcp.SUBNET.name} ") for key in policy
-    )
     if ranges:
         policy.pop(dhcp.RANGES.key, None)
-    if ranges or not names_addresses:
+    if ranges or not names_addresses(policy):
         subnet = edits.set_subnet(policy, network, {"ranges": [str(each) for each in ranges]})
         policy |= {key: value for key, value in subnet.items() if value is not None}
     text = document.write(policy)

@@ -10,6 +10,7 @@ from ...ctl.daemon_client import Object
 from ...settings import Settings, names, schema
 from ...settings.listen_address import ListenAddress, parse_listen
 from ..api.health import FAILING
+from ..process.start_notes import dashboard_url
 from ..process.swarm_keys import signing_secret
 from . import join_token
 from .host import Link
@@ -53,8 +54,9 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
     if ip_address(address.host).is_unspecified:
         address = ListenAddress(str(link.address.ip), address.port, None)
     is_ours = settings[schema.HTTP_TOKEN_FILE] == str(instance.file("token"))
-    words = instance.file("token").read_text().split() if is_ours else []
-    return f"http://{address}/" + (f"#token={words[0]}" if len(words) == 1 else "")
+    lines = instance.file("token").read_text().splitlines() if is_ours else []
+    unnamed = [line.strip() for line in lines if len(line.split()) == 1 and "#" not in line]  # others are personal
+    return dashboard_url(settings, address) + (f"#token={unnamed[0]}" if unnamed else "")
 
 
 def text(result: Object, *, with_join_command: bool) -> str:
