@@ -12,12 +12,13 @@ class Outcome:
 
     ``situation``: what the client had before. Servers diverge legitimately, so only steps with the same situation
     everywhere are compared. ``facts``: a fact that one server lacks, such as the options of a NAK, is not compared.
-    ``trace``: the messages, for a person to read.
+    ``circumstances``: what may explain a deliberate difference. ``trace``: the messages, for a person to read.
     """
 
     step: object
     situation: str = ""
     facts: dict[str, object] = field(default_factory=dict)
+    circumstances: set[str] = field(default_factory=set)
     trace: list[str] = field(default_factory=list)
 
 

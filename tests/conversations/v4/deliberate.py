@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from conversations.comparison import Deliberate, Difference
 
+_SHORT_LEASE = (120).to_bytes(4)
+
 
 def _is_early_refusal(found: Difference) -> bool:
     is_unusable = found.outcome.situation.startswith(("address foreign", "address out of range"))
@@ -14,7 +16,48 @@ def _avoids_duplicate(found: Difference) -> bool:
     return found.fact == "is duplicate" and not found.ours
 
 
+def _is_broadcast_inform_reply(found: Difference) -> bool:
+    is_relayed_inform = found.outcome.step.action == "inform" and "relayed" in found.outcome.circumstances
+    return is_relayed_inform and found.fact == "ACK broadcast flag" and bool(found.ours)
+
+
+def _keeps_address(found: Difference) -> bool:
+    """Whether this follows from an ACK where the others send a NAK, and then another address."""
+    return found.outcome.facts.get("answer") == "ACK" and found.fact in ("answer", "address", "is kept")
+
+
+def _renews_outside_class_range(found: Difference) -> bool:
+    outcome = found.outcome
+    is_member = "has a class range" in outcome.circumstances and outcome.facts.get("address") == "dynamic"
+    return is_member and outcome.step.variant in ("renew", "rebind") and _keeps_address(found)
+
+
+def _has_interim_lease(found: Difference) -> bool:
+    facts = found.outcome.facts
+    is_waiting = "has a reservation" in found.outcome.circumstances and facts.get("address") != "reserved"
+    return is_waiting and facts.get("option 51") == _SHORT_LEASE and (_keeps_address(found) or _is_short(found))
+
+
+def _keeps_running_lease(found: Difference) -> bool:
+    outcome = found.outcome
+    is_refused = outcome.facts.get("answer") == "NAK" and "has a running lease" in outcome.circumstances
+    return is_refused and outcome.step.action in ("bring free", "select") and found.fact in ("answer", "is kept")
+
+
+def _is_short(found: Difference) -> bool:
+    return found.fact.endswith("option 51") and found.ours == _SHORT_LEASE
+
+
+def _is_scarce(found: Difference) -> bool:
+    return "small range" in found.outcome.circumstances and _is_short(found)
+
+
 DELIBERATE = (
     Deliberate("rebinds with an address that is not valid on its link", _is_early_refusal),
     Deliberate("an address that another device answers for", _avoids_duplicate),
+    Deliberate("A relayed INFORM", _is_broadcast_inform_reply),
+    Deliberate("renews an address outside the range of its class", _renews_outside_class_range),
+    Deliberate("reserved address is in a block that no server has claimed", _has_interim_lease),
+    Deliberate("with a running lease requests another free address", _keeps_running_lease),
+    Deliberate("Less than a quarter of a range is free", _is_scarce),
 )

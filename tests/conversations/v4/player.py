@@ -13,7 +13,7 @@ from conversations.comparison import Outcome
 from conversations.v4.client import REQUESTED, Client
 from conversations.v4.script import LEASE_TIMES_S, NETWORKS, RANGES, Script, Step
 from conversations.v4.servers import EVERYBODY, Packet, Reply, Server
-from conversations.v4.site import INTERFACES, RELAYED, ROUTER, Subnet, address, dotted, network_of
+from conversations.v4.site import INTERFACES, PHONE, RELAYED, ROUTER, Subnet, address, dotted, network_of
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 
@@ -35,6 +35,7 @@ class _Player:
         self._site, self._server = copy.deepcopy(script.site), server
         self._clients = [Client(device, number) for number, device in enumerate(script.devices)]
         self._seen: set[int] = set()  # addresses that any client has named or been offered
+        self._leased: set[tuple[Client, int]] = set()  # with the network, as far as the server knows
         server.user_of = self._user_of
         server.start(self._site, "empty")
 
@@ -74,6 +75,7 @@ class _Player:
         client.is_up = bool(replies) and replies[0].message.message_type == c.ACK
         if client.is_up:
             client.address, client.server = replies[0].message.yiaddr, replies[0].message.server_identifier
+            self._leased.add((client, client.network))
             self._outcome.facts |= _parameters(replies[0].message)
         return client.is_up
 
@@ -122,6 +124,15 @@ class _Player:
         kind = self._site.kind_of(known, client.device.mac, client.network)
         has = self._site.kind_of(client.address, client.device.mac, client.network)
         self._outcome.situation = f"address {kind}{' in use' * self._is_shared(client, known)}, had {has}"
+        subnet = self._site.subnets.get(client.network)
+        circumstances = {
+            "relayed": client.relay,
+            "has a reservation": network_of(self._site.hosts().get(client.device.mac, 0)) == client.network,
+            "has a class range": subnet and subnet.has_phone_range and client.device.vendor == PHONE,
+            "has a running lease": (client, client.network) in self._leased,
+            "small range": subnet and subnet.hosts and subnet.hosts[1] - subnet.hosts[0] < 4,
+        }
+        self._outcome.circumstances = {name for name, holds in circumstances.items() if holds}
 
     def _note_result(self, client: Client, known: int) -> None:
         facts = self._outcome.facts
@@ -188,6 +199,8 @@ class _Player:
                 to=EVERYBODY if how == "broadcast" else client.server,
             )
             client.is_up = not is_own
+            if how in ("unicast", "broadcast"):
+                self._leased.discard((client, client.network))
 
     def _decline(self, client: Client, _: str) -> None:
         self._boot(client, "")
@@ -232,6 +245,7 @@ class _Player:
         self._server.start(self._site, how)
 
     def _lose_leases(self, client: Client, _: str) -> None:
+        self._leased.clear()
         self._server.start(self._site, "empty")
 
     def _edit(self, client: Client, what: str) -> None:
