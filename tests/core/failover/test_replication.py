@@ -161,6 +161,22 @@ def test_an_unreachable_replica_is_replaced_and_the_surplus_leaves_when_it_retur
     assert sent_kinds(swarm)["direct.send_sync"] == before
 
 
+def test_a_dismissed_replica_is_taken_again_when_another_one_fails() -> None:
+    swarm = claimed(4)
+    address = lease(swarm, 0)
+    swarm.run_for(1)
+    absent = swarm.storing(address)[1]
+    crash(swarm, absent)
+    lease(swarm, 0, 2)
+    swarm.run_for(15)
+    swarm.restart(absent)
+    swarm.run_for(10)
+    crash(swarm, swarm.storing(address)[1])
+    lease(swarm, 0, 3)
+    swarm.run_for(15)
+    assert swarm.storing(address) == [0, 1, 2, 3]
+
+
 def test_the_member_that_takes_a_block_over_restores_its_redundancy() -> None:
     swarm = claimed(4)
     address = lease(swarm, 0)

@@ -53,6 +53,8 @@ class Supervisor(Component):
             self._channels.to(peer, now)
         for replicas in self._replica_sets.shared_with(peer.address):
             self._replica_sets.restart_agreement(replicas)
+            if peer.is_unreachable:
+                self._replica_sets.reconsider_refusals(replicas)
         self.on_candidate(peer, now)
 
     def on_candidate(self, peer: Peer, now: float) -> None:

@@ -263,6 +263,10 @@ class ReplicaSets:
             if node in replicas.refused:
                 replicas.refused = tuple(other for other in replicas.refused if other != node)
 
+    def reconsider_refusals(self, replicas: ReplicaSet) -> None:
+        """Allow inviting all nodes again after a member failed. A dismissed surplus member looks like a refusal."""
+        replicas.refused = ()
+
     def change_own_address(self, replicas: ReplicaSet, former: bytes, now: float) -> None:
         """Rejoin a replica set under a new server link address; the ``former`` one counts as down."""
         self.refound(replicas, replicas.epoch, replicas.founder or former)
