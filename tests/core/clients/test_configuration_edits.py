@@ -116,3 +116,11 @@ def test_after_any_edit_a_client_has_a_valid_address_after_one_refusal_at_most(s
                 held[client] = lan.join(client, wish=rng.choice([0, held[client]]))
             assert held[client] in allowed[client]
             assert len(set(held.values())) == len(held)
+
+
+def test_a_server_does_not_keep_borrowing_an_address_that_only_its_partner_may_lease():
+    lan = WatchedLan(2, policy=Policy(ranges=(LOW,)))
+    held = lan.join(1)
+    lan.edit(Policy(ranges=(AddressRange(held, held),)), at=0)
+    assert lan.tell(c.DISCOVER, 2, at=0) == []
+    assert lan.nodes[0].statistics()["direct.send_locate"] < 10

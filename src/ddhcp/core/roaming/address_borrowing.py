@@ -92,17 +92,26 @@ class AddressBorrowing(Component):
         loan = self.pending.get(key)
         if loan is None or peer.address not in loan.lenders:
             self._context.count("swarm.drop.unasked-answer")
-        elif message.holds_it and self._leases.plan.scope_at(message.address) == loan.scope:
+        elif message.holds_it and self._leases.plan.scope_at(message.address) != loan.scope:
+            return  # the client's lease in another subnet
+        elif message.holds_it and self._is_usable(message.address, loan):
             self.pending.take(key)
             located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
             self._context.internal_events.append(located)
-        elif not message.holds_it:
+        else:
             self._exhausted_until[peer.address] = now + EXHAUSTED_S
             loan.lenders.remove(peer.address)
             if loan.lenders:
                 self._send(loan, 1, now)
             else:
                 self.pending.take(key)
+
+    def _is_usable(self, address: int, loan: _Loan) -> bool:
+        """Return False for an address that only the lender's configuration allows: it would lend that one for ever."""
+        reservation = self._leases.plan.reservation(address)
+        if reservation is None:
+            return self._leases.plan.is_in_ranges(address)
+        return reservation.lists(loan.identity, loan.request.chaddr)
 
     def lend(self, client: Applicant, now: float, answer: Callable[[int | None], None]) -> None:
         """Set aside a free address for a peer's client, and pass it or None to ``answer``, if need be after a probe.

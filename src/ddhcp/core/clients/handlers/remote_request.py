@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...ownership.ownership import Ownership
 from ...roaming.request_forwarding import Forwarding
+from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.internal_events import RenewalAnswered
 from ..admission.gate import Admission
@@ -48,7 +49,9 @@ class RemoteRequests(Component):
             self._context.pool.index_of(address),
             exchange.policy.lease_time_s(exchange.request.lease_time_s),
         )
-        if is_selecting and not self._ownership.is_learning and not self._leases.has_block(index):
+        # A peer can confirm an address for an offer before the announcement of its new block arrives.
+        may_get_owner = self._ownership.is_learning or self._table.state(index) is BlockState.TENTATIVE
+        if is_selecting and not may_get_owner and not self._leases.has_block(index):
             if not self._awaits_claim(exchange, address, now):
                 self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
         elif not is_selecting and self._forwarding.forward_to_replicas(
