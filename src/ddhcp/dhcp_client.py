@@ -67,6 +67,11 @@ class LeaseClient(Generic[Source]):
         """Whether the DHCP client holds a lease: it is BOUND, RENEWING or REBINDING."""
         return self.state in SERVED
 
+    @property
+    def offered_address(self) -> int:
+        """The address of the last DHCPOFFER that the client accepted."""
+        return self._offered
+
     # --- subclass hooks -----------------------------------------------------------------------------
 
     def send(self, message: Message, *, is_unicast: bool) -> None:

@@ -137,6 +137,7 @@ REGRESSIONS = {
     "a reserved host is given a dynamic address during a comparison": ("subnets", 60069, {}),
     "a starting server borrows an address for a reserved host": ("clocks", 70003, {}),
     "two members pass free addresses back and forth": ("sites", 70065, {}),
+    "a dismissed replica is never taken again": ("ordinary", 12, {}),
 }
 
 

@@ -46,9 +46,11 @@ def test_every_invariant_holds(family: str) -> None:
         assert report.allocations >= 12
 
 
-@pytest.mark.parametrize(("dropped", "expected"), [(None, []), (0, ["I13"]), (1, ["I12", "I14"]), (5, ["I14"])])
+@pytest.mark.parametrize(
+    ("dropped", "expected"), [(None, []), (0, ["I13", "I21"]), (1, ["I12", "I14", "I21"]), (5, ["I14", "I21"])]
+)
 def test_a_survivor_that_ignores_a_client_is_reported(dropped: int | None, expected: list[str]) -> None:
-    """Client 0 has a reservation, 1 has a lease and 5 is new."""
+    """Client 0 has a reservation, 1 has a lease and 5 is new. The survivor believes that it has answered."""
     simulation = pair(DEATH, arrive(4000.0, 0, 5))
     deliver = simulation.answer
 

@@ -105,6 +105,14 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
     assert figures.kept == figures.moved > 100
 
 
+@pytest.mark.parametrize("release", ["9f28d78"], indirect=True)
+def test_an_older_node_that_spins_ends_the_run(release: str) -> None:
+    """Version 0.1 never clears its timer for claiming more blocks once no client waits in a subnet."""
+    report, _ = Campaign("upgrade", {"older": release}).run(70099)
+    assert report.invariants() == ["I20"]
+    assert "of the older release" in report.violations[0].text
+
+
 def test_a_directory_without_ddhcp_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--older", str(tmp_path)]) == 2
     assert f"{tmp_path} contains no ddhcp package; give the path of a checkout" in capsys.readouterr().err

@@ -12,13 +12,14 @@ from typing import Protocol
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp_client import ClientState, LeaseClient
-from .client_behaviour import Behaviour
+from .client_behaviour import Behaviour, Oddities
 from .engine import Engine, Timer
 from .machine import Host
 from .observer import Observer
-from .topology import client_chaddr
+from .topology import VENDOR_CLASS, client_chaddr, is_in_class
 
 CLIENT_DELAY_S = 0.001
+_CLIENT_ID_PREFIXES = {1: b"\x01", 255: b"\xff\0\0\0\x01\0\x03\0\x01"}  # before the MAC; 255: IAID and DUID-LL
 
 
 class World(Protocol):
@@ -78,6 +79,7 @@ class Client(LeaseClient[Answer]):
         self.engine = world.engine
         self.behaviour = behaviour
         self.counts_from_request = behaviour.counts_from_request
+        self.oddities = Oddities()
         self.host: Host | None = None
         self.acts_randomly = True
         self.waiting_since: float | None = None
@@ -91,6 +93,15 @@ class Client(LeaseClient[Answer]):
     def holds_address(self) -> bool:
         """Whether the simulated client has an unexpired lease."""
         return self.address != 0 and self.lease_ends_at > self.engine.now
+
+    def adopt(self, oddities: Oddities) -> None:
+        """Give a simulated client that has not arrived yet its oddities."""
+        self.oddities = oddities
+        self.wants_broadcasts = oddities.wants_broadcasts
+        self._remember_another_network()
+
+    def _remember_another_network(self) -> None:
+        self.old_address = self.rng.choice(self.oddities.remembers) if self.oddities.remembers else 0
 
     # --- arrival and departure --------------------------------------------------------------------
 
@@ -114,6 +125,13 @@ class Client(LeaseClient[Answer]):
         self.waiting_since = self.discovered_at = None
         super().go_off()
 
+    def leave(self, releases: bool) -> None:
+        """Go offline, after a RELEASE or without."""
+        if releases:
+            self.release(self.engine.now)
+        else:
+            self.go_off()
+
     def forget(self) -> None:
         """Restart with a DISCOVER, as after a reinstallation, without releasing the lease."""
         self.world.observer.trace.log(f"c{self.number} forgets")
@@ -127,7 +145,7 @@ class Client(LeaseClient[Answer]):
     def replace_device(self, host: Host) -> None:
         """Become a new device on the client network of ``host``, without releasing the lease."""
         self._change_mac()
-        self.old_address = 0
+        self._remember_another_network()
         self.join(host)
 
     def _change_mac(self) -> None:
@@ -158,13 +176,29 @@ class Client(LeaseClient[Answer]):
         return super().preferred_address() if self.behaviour.requests_old_address else 0
 
     def waited_s(self, now: float) -> int:
-        return int(now - self.waiting_since) & 0xFFFF if self.waiting_since is not None else 0
+        if self.waiting_since is None or not self.oddities.counts_seconds:
+            return 0
+        return int(now - self.waiting_since) & 0xFFFF
+
+    def extra_options(self) -> dict[int, bytes]:
+        options = {c.OPT_VENDOR_CLASS: VENDOR_CLASS} if is_in_class(self.number) else {}
+        if self.state in (ClientState.RENEWING, ClientState.REBINDING):
+            for code in self.oddities.renews_with:
+                options[code] = (self.server_id if code == c.OPT_SERVER_ID else self.address).to_bytes(4, "big")
+        return options
 
     def wake_at(self, instant: float) -> None:
         self._timer.set(instant)
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
-        self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
+        oddities, is_request = self.oddities, message.message_type == c.REQUEST
+        if oddities.client_id:
+            message.options[c.OPT_CLIENT_ID] = _CLIENT_ID_PREFIXES[oddities.client_id] + self.chaddr[:6]
+        if is_request and oddities.fills_ciaddr and self.state is ClientState.REQUESTING:
+            message.ciaddr = self.offered_address
+        is_unicast = is_unicast and not (is_request and oddities.renews_by_broadcast)
+        for _ in range(1 + oddities.repeats):
+            self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
 
     # --- replies ----------------------------------------------------------------------------------
 
@@ -183,6 +217,8 @@ class Client(LeaseClient[Answer]):
     def bound(self, was: ClientState, now: float, source: Answer) -> None:
         self.world.acknowledged(self, *source, was.lower())
         self.waiting_since = None
+        if self.oddities.informs and was is ClientState.REQUESTING:
+            self.send(self.message(c.INFORM, now, xid=self.xid ^ 1, ciaddr=self.address), is_unicast=False)
         share = self.behaviour.decline_share
         if share and self.acts_randomly and self.rng.random() < share:
             self.world.declined(self)
@@ -237,10 +273,7 @@ class Client(LeaseClient[Answer]):
             self._action_timer.set(self._next_action_at())
             return
         away_s = rng.expovariate(1 / (behaviour.asleep_s if what == "sleep" else behaviour.away_s))
-        if what == "release":
-            self.release(self.engine.now)
-        else:
-            self.go_off()
+        self.leave(what == "release")
         self._action_timer.set(math.inf)
         self.engine.after(away_s, self._come_back, what == "sleep")
 

@@ -6,6 +6,8 @@ import math
 import random
 from dataclasses import dataclass
 
+from ..dhcp.constants import OPT_REQUESTED_ADDRESS, OPT_SERVER_ID
+
 
 @dataclass(frozen=True, slots=True)
 class Behaviour:
@@ -33,6 +35,30 @@ class Behaviour:
     counts_from_request: bool = True
 
 
+@dataclass(frozen=True, slots=True)
+class Oddities:
+    """How a client differs from the plainest one, as some real clients do.
+
+    ``client_id``: the type of its option 61, if any: 1 (its MAC) or 255 (RFC 4361). ``renews_with``: those of the
+    options 50 and 54 that it sends when it renews or rebinds, against RFC 2131 table 4. ``fills_ciaddr``: it does so
+    when it accepts an offer. ``counts_seconds``: false if ``secs`` stays 0. ``repeats``: it sends every message twice.
+    ``informs``: it sends an INFORM after a new lease. ``remembers``: each new device first asks for an address that it
+    had elsewhere, from these; like the addresses of two home routers, they may be those of this network.
+    """
+
+    client_id: int = 0
+    wants_broadcasts: bool = False
+    renews_with: tuple[int, ...] = ()
+    renews_by_broadcast: bool = False
+    fills_ciaddr: bool = False
+    counts_seconds: bool = True
+    repeats: bool = False
+    informs: bool = False
+    remembers: range = range(0)
+
+
+FOREIGN_ADDRESSES = range(0xC0A8B214, 0xC0A8B2C8)  # of 192.168.178.0/24
+
 ORDERLY = Behaviour()  # stays in place and renews
 # Always starts with a DISCOVER without option 50.
 FORGETFUL = Behaviour(restart_share=1.0, requests_old_address=False)
@@ -58,4 +84,19 @@ def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
         sends_two_discovers=rng.random() < 0.15,
         new_mac=rng.random() < 0.1,
         counts_from_request=rng.random() < 0.5,
+    )
+
+
+def draw_oddities(rng: random.Random, addresses: range) -> Oddities:
+    """Draw the oddities of a client whose network leases ``addresses``."""
+    return Oddities(
+        client_id=rng.choice((0, 1, 1, 255)),
+        wants_broadcasts=rng.random() < 0.3,
+        renews_with=tuple(code for code in (OPT_REQUESTED_ADDRESS, OPT_SERVER_ID) if rng.random() < 0.1),
+        renews_by_broadcast=rng.random() < 0.1,
+        fills_ciaddr=rng.random() < 0.1,
+        counts_seconds=rng.random() < 0.7,
+        repeats=rng.random() < 0.1,
+        informs=rng.random() < 0.1,
+        remembers=rng.choice((range(0), range(0), FOREIGN_ADDRESSES, addresses)),
     )

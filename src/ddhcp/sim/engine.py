@@ -35,7 +35,8 @@ class Engine:
             self.now, _, action, arguments = pop(heap)
             self.steps += 1
             action(*arguments)
-        self.now = instant
+        if not self.is_halted:
+            self.now = instant
 
 
 class Timer:

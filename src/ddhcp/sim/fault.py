@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 
 # Kinds that are drawn by default.
@@ -21,6 +22,12 @@ ROLLBACK = "rollback"  # a machine crashes and returns with its latest snapshot
 SPLIT = "split"  # a partition of the server link and of the client networks
 PEER_DOWN = "peer-down"  # the operator declares a node down
 UPGRADE = "upgrade"  # a machine runs the current release from its next start
+EDIT = "edit"  # machines get version ``value`` of the configuration, and reload it if they run
+VISITS = "visits"  # each client is a series of devices that stay briefly, one in ``value`` seconds on average
+UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
+
+# Kinds that are the ordinary life of a network, and excuse nothing.
+HARMLESS = frozenset((RUSH, MOVE, LEAVE, VISITS, EDIT, SNAPSHOT, UPGRADE))
 
 # Faults that make a running node unreachable.
 ISOLATING = frozenset(
@@ -48,6 +55,15 @@ class Fault:
         nodes = f" nodes {','.join(map(str, self.nodes))}" if self.nodes else ""
         clients = f" clients {_ranges(self.clients)}" if self.clients else ""
         return f"{self.kind} {self.at:.1f}-{self.until:.1f}{nodes}{clients} value {self.value:.3g}"
+
+
+def back_at(fault: Fault) -> float:
+    """Return when a simulated fault is over and all its machines are up again."""
+    if fault.kind not in STOPPING:
+        return fault.until
+    if fault.kind == "reboot-all":
+        return fault.until + fault.value
+    return math.inf if fault.value == PERMANENT else fault.until + STOP_S
 
 
 def _ranges(numbers: tuple[int, ...]) -> str:

@@ -7,7 +7,25 @@ from collections.abc import Callable
 
 from .client import Client
 from .disk import Disk
-from .fault import FREEZE, LEAVE, MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from .fault import (
+    EDIT,
+    FREEZE,
+    HARMLESS,
+    LEAVE,
+    MOVE,
+    PEER_DOWN,
+    PERMANENT,
+    ROLLBACK,
+    RUSH,
+    SNAPSHOT,
+    SPLIT,
+    STOP_S,
+    UNPLUG,
+    UPGRADE,
+    VISITS,
+    Fault,
+    back_at,
+)
 from .machine import Host
 from .world import World
 
@@ -30,13 +48,14 @@ class FaultInjector:
             "disk-errors": self._fail_disk,
             "garbage": self._garbage, RUSH: self._rush, MOVE: self._move, LEAVE: self._leave, FREEZE: self._freeze,
             SNAPSHOT: self._snapshot, ROLLBACK: self._rollback, SPLIT: self._split, PEER_DOWN: self._peer_down,
-            UPGRADE: self._upgrade,
+            UPGRADE: self._upgrade, EDIT: self._edit, VISITS: self._visits, UNPLUG: self._unplug,
         }  # fmt: skip
         self._impairments: dict[int, Fault] = {}
         self._snapshots: dict[int, Disk] = {}
 
     def schedule(self, faults: list[Fault]) -> None:
         """Schedule the start of each simulated fault."""
+        self._combine()
         for fault in faults:
             self._number += 1
             self._simulation.engine.at(fault.at, self._begin, fault, self._number)
@@ -47,6 +66,8 @@ class FaultInjector:
         simulation.observer.trace.add(number, str(fault).encode())
         if fault.until > fault.at:
             simulation.observer.active_faults[number] = str(fault)
+        if fault.kind not in HARMLESS:
+            simulation.observer.disturbed_until = max(simulation.observer.disturbed_until, back_at(fault))
         self._appliers[fault.kind](fault, number)
         simulation.connectivity_changed()
         if fault.until > fault.at:
@@ -70,16 +91,17 @@ class FaultInjector:
 
     def _combine(self) -> None:
         """Apply the worst active network impairment of each kind, such as loss or delay."""
-        network = self._simulation.network
+        network, setup = self._simulation.network, self._simulation.setup
+        loss, delay_s = (setup.lan.loss, setup.lan.delay_s) if setup.lan else (0.0, 0.0)
 
         def worst(*kinds: str) -> float:
             return max((fault.value for fault in self._impairments.values() if fault.kind in kinds), default=0.0)
 
-        network.multicast_faults.loss = max(worst("loss"), self._simulation.setup.loss)
-        network.unicast_faults.loss = worst("unicast-loss")
+        network.multicast_faults.loss = max(worst("loss"), setup.loss, loss)
+        network.unicast_faults.loss = max(worst("unicast-loss"), loss)
         network.multicast_faults.duplication = network.unicast_faults.duplication = worst("duplication")
-        network.multicast_faults.delay_s = network.unicast_faults.delay_s = worst("delay")
-        network.burst = (worst("burst"), self._simulation.setup.refresh_s)
+        network.multicast_faults.delay_s = network.unicast_faults.delay_s = max(worst("delay"), delay_s)
+        network.burst = (worst("burst"), setup.refresh_s)
 
     def _cut(self, fault: Fault, number: int) -> None:
         inside = frozenset(fault.nodes)
@@ -116,6 +138,11 @@ class FaultInjector:
         self._cut(fault, number)
         self._simulation.split_off = frozenset(fault.nodes)
         self._simulation.engine.at(fault.until, setattr, self._simulation, "split_off", frozenset())
+
+    def _unplug(self, fault: Fault, number: int) -> None:
+        self._cut(fault, number)
+        self._simulation.unplugged = frozenset(fault.nodes)
+        self._simulation.engine.at(fault.until, setattr, self._simulation, "unplugged", frozenset())
 
     # --- machines -------------------------------------------------------------------------------
 
@@ -155,6 +182,10 @@ class FaultInjector:
         for host in self._simulation.ddhcp_hosts():
             if host.number in fault.nodes:
                 host.installed = None
+
+    def _edit(self, fault: Fault, number: int) -> None:
+        for node in fault.nodes:
+            self._simulation.edit(node, int(fault.value))
 
     def _peer_down(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes
@@ -216,6 +247,21 @@ class FaultInjector:
     def _replace(self, client: Client, host: Host) -> None:
         """Replace one client with a new device."""
         client.replace_device(self._surviving(host))
+
+    def _visits(self, fault: Fault, number: int) -> None:
+        for client in self._clients(fault):
+            client.stop_random_actions()
+            self._simulation.engine.after(fault.value * client.rng.random(), self._visit, client, fault)
+
+    def _visit(self, client: Client, fault: Fault) -> None:
+        """Let a new device arrive. Most leave without a RELEASE."""
+        engine, rng = self._simulation.engine, client.rng
+        if engine.now >= fault.until:
+            return
+        self._replace(client, self._simulation.random_host(rng, None))
+        period_s = fault.value * rng.uniform(0.5, 1.5)
+        engine.after(period_s * rng.uniform(0.3, 0.99), client.leave, rng.random() < 0.2)
+        engine.after(period_s, self._visit, client, fault)
 
     def _move(self, fault: Fault, number: int) -> None:
         """Move each simulated client to one of the named nodes, or else to any."""

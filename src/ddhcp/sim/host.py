@@ -26,6 +26,7 @@ from .trace import describe
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
+MAX_WAKES_PER_S = 5000  # a node that wakes more often is spinning: the time of the run would never advance
 
 
 class Core(Protocol):
@@ -70,6 +71,8 @@ class DdhcpHost(Host):
         self._is_monotonic = MONOTONIC_TIME not in setup.without
         self._latest = -math.inf
         self._step_s = 0.0  # the wall clock's offset at the last event
+        self._wakes = 0
+        self._wakes_since = 0.0
         self.kill_at_commit: str | None = None
 
     # --- life cycle -------------------------------------------------------------------------------
@@ -139,6 +142,14 @@ class DdhcpHost(Host):
             self.defer(lambda: self.feed(event))
         else:
             self.feed(event)
+
+    def reconfigure(self, config: NodeConfig) -> None:
+        """Edit the configuration file, and reload it if the node runs."""
+        self.config = config
+        if self.is_paused:
+            self.defer(lambda: self.feed(e.Reconfigure(config)))
+        elif self.is_up:
+            self.feed(e.Reconfigure(config))
 
     def step_wall_clock(self, seconds: float) -> None:
         super().step_wall_clock(seconds)
@@ -229,7 +240,19 @@ class DdhcpHost(Host):
             return
         # Clock conversion rounds; waking slightly early would loop forever.
         self._latest = max(self._latest, deadline)
+        self._count_wake(deadline)
         self.feed(e.Wake())
+
+    def _count_wake(self, deadline: float) -> None:
+        """End the run if the node keeps waking without time passing (invariant I20)."""
+        if self.engine.now > self._wakes_since + 1.0:
+            self._wakes, self._wakes_since = 0, self.engine.now
+        self._wakes += 1
+        if self._wakes == MAX_WAKES_PER_S:
+            who = f"n{self.number}{', of the older release,' if self.release else ''}"
+            text = f"{who} woke {self._wakes} times within a second, last for a timer due at {self._when(deadline):.3f}"
+            self.observer.violation("I20", text)
+            self.engine.is_halted = True
 
     # --- effects out ----------------------------------------------------------------------------
 

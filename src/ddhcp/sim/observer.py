@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import struct
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -99,6 +100,7 @@ class Observer:
         self.on_ack: list[Callable[[int, Message, int], None]] = []
         self.on_lease_ack: list[Callable[[int, int, int], None]] = []
         self.active_faults: dict[int, str] = {}
+        self.disturbed_until = -math.inf  # the end of the faults of machines and links that have begun
         self._swarm = struct.pack("!IBB", setup.pool.prefix, setup.pool.prefix_len, setup.pool.block_size)
         self._granters: dict[tuple[int, bytes], int] = {}
         self._acks: dict[int, deque[tuple[float, int, bytes, int | None]]] = {}
@@ -115,6 +117,12 @@ class Observer:
             lines.append(f"{at:.1f} n{number} > c{client_number(chaddr)} ACK for {lease_s} s")
         lines += [f"active fault: {fault}" for fault in self.active_faults.values()]
         self.violations.append(Violation(invariant, self.engine.now, text, lines, address))
+
+    def is_disturbed(self) -> bool:
+        """Return whether a machine or link has a fault, or had one so recently that nodes may still disagree."""
+        setup = self.setup
+        settling_s = 2 * setup.refresh_s if setup.lan is None else setup.sync_s
+        return self.engine.now <= self.disturbed_until + settling_s
 
     def block(self, index: int) -> BlockHistory:
         """Return the claim history of an address block."""

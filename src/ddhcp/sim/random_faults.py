@@ -5,11 +5,10 @@ Partitions end before claims expire, and a disk is lost only while another node 
 
 from __future__ import annotations
 
-import math
 import random
 from dataclasses import replace
 
-from .fault import ISOLATING, PERMANENT, RUSH, STOP_S, STOPPING, Fault
+from .fault import ISOLATING, PERMANENT, RUSH, STOPPING, Fault, back_at
 from .setup import Setup
 
 
@@ -76,7 +75,7 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
         away = {*wipe.nodes, *classic}
         is_recovery_delayed = False
         for fault in kept:
-            if fault.at >= wipe.until + pause_s or _back_at(fault) + pause_s <= wipe.at:
+            if fault.at >= wipe.until + pause_s or back_at(fault) + pause_s <= wipe.at:
                 continue
             if fault.kind in STOPPING:
                 away.update(fault.nodes)
@@ -84,15 +83,6 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
         if (is_recovery_delayed or len(away) == setup.nodes) and not classic.issuperset(wipe.nodes):
             kept.remove(wipe)
     return kept
-
-
-def _back_at(fault: Fault) -> float:
-    """Return when a simulated fault is over and all its machines are up again."""
-    if fault.kind not in STOPPING:
-        return fault.until
-    if fault.kind == "reboot-all":
-        return fault.until + fault.value
-    return math.inf if fault.value == PERMANENT else fault.until + STOP_S
 
 
 def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:

@@ -12,7 +12,9 @@ from ..core.policy import Policy
 from ..core.safeguards import Safeguard
 from .client_behaviour import Behaviour
 from .fault import FAULT_KINDS, Fault
-from .topology import Lan
+from .topology import Lan, Segment, policy_of
+
+STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
 
 # Remedies that the driver implements.
 MONOTONIC_TIME = "monotonic-time"  # the node runs on boot time, which never steps
@@ -32,11 +34,12 @@ class Setup:
 
     Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``acts_randomly``: whether they act at
     random or only renew. ``behaviour``: one for all; otherwise drawn per client. ``window``: the measured period.
+    ``has_oddities``: whether each deviates from RFC 2131 as some real client does.
 
     Faults. ``safety_s``: the length of the phase with faults. ``script``: fixed faults; otherwise ``fault_rate`` per
     hour are drawn from the kinds in ``faults``. ``fault_length``: the longest partition, as a share of what a claim
     survives. ``rushes``: the share of partitions with a client burst. ``looks_for_leaks``: whether the run continues
-    until unused blocks must have been released.
+    until unused blocks must have been released. ``edits``: the segments in versions 1, 2, ... of the configuration.
     """
 
     nodes: int = 10
@@ -75,6 +78,8 @@ class Setup:
     lan: Lan | None = None
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
     lead_time_s: int = DEFAULT_LEAD_TIME_S
+    has_oddities: bool = False
+    edits: tuple[tuple[Segment, ...], ...] = ()
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
@@ -90,6 +95,20 @@ class Setup:
     def pool(self) -> Pool:
         """The address pool, from 10.0.0.0 on."""
         return Pool(0x0A000000, self.pool_prefix_len, 1 << self.block_bits)
+
+    @property
+    def segments(self) -> tuple[Segment, ...]:
+        """The client networks before any edit. A mesh has one, in which all nodes have the first address."""
+        if self.lan is not None:
+            return self.lan.segments
+        prefix = self.pool.prefix
+        addresses = range(prefix + 2, prefix + (1 << 32 - self.pool_prefix_len) - 1)
+        return (Segment(prefix, addresses, self.lease_s, range(self.clients), has_subnet=False),)
+
+    @property
+    def longest_lease_s(self) -> int:
+        """The longest lease time in any version of the configuration."""
+        return max([self.lease_s, *(segment.lease_s for segments in self.edits for segment in segments)])
 
     @property
     def classic_count(self) -> int:
@@ -118,12 +137,18 @@ class Setup:
         return (self.claim_lifetime_s - self.lease_s) / 3
 
     @property
+    def sync_s(self) -> float:
+        """The time that servers on a LAN get to notice a change and synchronise."""
+        return STARTUP_S + 4 * self.heartbeat_s
+
+    @property
     def longest_fault_s(self) -> float:
         """The longest partition, allowing for one refresh interval before and after it."""
         return self.fault_length * (self.claim_lifetime_s - 2 * self.refresh_s)
 
-    def node_config(self) -> NodeConfig:
-        """Return the configuration of the ddhcp nodes. Raises :class:`~ddhcp.core.ConfigError`."""
+    def node_config(self, version: int = 0) -> NodeConfig:
+        """Return a version of the ddhcp nodes' configuration. Raises :class:`~ddhcp.core.ConfigError`."""
+        segments = self.edits[version - 1] if version else self.segments
         return NodeConfig(
             self.pool,
             block_timeout_s=self.block_timeout_s,
@@ -132,11 +157,11 @@ class Setup:
             needless_timeout_s=self.needless_timeout_s,
             learning_phase=self.learning and not self.has_registry,
             has_registry=self.has_registry,
-            lease_time_s=self.lease_s,
+            lease_time_s=self.lease_s if segments[0].has_subnet else segments[0].lease_s,
             lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
-            policy=self.lan.policy() if self.lan else Policy(),
+            policy=policy_of(segments) if self.lan or version else Policy(),
             without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
         )
 

@@ -6,8 +6,10 @@ import math
 from collections.abc import Callable, Sequence
 
 from ..dhcp import Message
+from ..dhcp.constants import DISCOVER
 from ..dhcp_client import ClientState
 from .checks.claims import ClaimChecker
+from .checks.leases import MAX_WAIT_S, LeaseChecker
 from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
 from .checks.service import NakChecker, OfferChecker
 from .checks.storms import StormChecker
@@ -43,13 +45,14 @@ class Simulation(World):
         client_numbers: Sequence[int] | None = None,
     ) -> None:
         super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        self.claims = ClaimChecker(self.observer, self._classic)
+        self.claims = ClaimChecker(self.observer, self._classic, self.configurations)
         self.owners = OwnerChecker(self.observer, self._classic)
         self.healing = HealChecker(self.observer, setup.nodes)
         self.idling = IdleChecker(self.observer)
         self.leaks = LeakChecker(self.observer, setup.claim_lifetime_s + setup.refresh_s)
         self.offers = OfferChecker(self.observer, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
         self.refusals = NakChecker(self.observer, self.network, self.addresses, self.hosts)
+        self.leases = LeaseChecker(self.observer, self.addresses, self.configurations)
 
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
@@ -69,16 +72,20 @@ class Simulation(World):
         if (host := client.host) is not None:
             self.observer.client_sent(client.number, [host.number], message)
             self.engine.after(CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination)
+            if message.message_type == DISCOVER:
+                self.service_reports.discovered(client, [host])
 
     def offered(self, client: Client) -> None:
+        super().offered(client)
         self.offers.offered(client)
 
     def declined(self, client: Client) -> None:
         self.refusals.declined(client.address)
+        self.leases.declined(client.address)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         super().refused(client, address, host, is_valid)
-        if is_valid:
+        if is_valid and not self.configurations.may_be_moved(client.number, address):
             self.refusals.refused(client, address, host)
 
     def disk_lost(self, number: int) -> None:
@@ -145,11 +152,22 @@ class Liveness:
             return
         simulation.idle = simulation.idling.end(check=setup.classic == 0)
         self._check_leaks()
-        if not setup.looks_for_leaks:
+        if setup.looks_for_leaks:
+            if not self._advance("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
+                return
+            self._check_leaks()
+        if simulation.is_all_current:
+            self._check_leases(began_at)
+
+    def _check_leases(self, healed_at: float) -> None:
+        simulation = self._simulation
+        setup, clients = simulation.setup, simulation.clients.values()
+        simulation.leases.check_replicas(clients, [host for host in simulation.ddhcp_hosts() if host.is_up])
+        if all(client.is_served or client.state is ClientState.OFF for client in clients):
             return
-        if not self._advance("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
-            return
-        self._check_leaks()
+        # A node that failed as the faults ended is noticed, declared down and waited for (rules 5 and 6).
+        if self._advance("supply", healed_at + 2 * setup.claim_lifetime_s + 2 * setup.lease_s + MAX_WAIT_S):
+            simulation.leases.check_supply(clients)
 
     def _heal(self) -> None:
         simulation = self._simulation

@@ -1,16 +1,22 @@
-"""Describe client networks that all servers share."""
+"""Describe client networks, and the configuration with which servers serve them."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from ..core.events import ClientLink
-from ..core.policy import AddressRange, Network, Policy, Profile, Reservation, Subnet
+from ..core.policy import AddressRange, ClientClass, Network, Policy, Profile, Reservation, Subnet
 
 PREFIX_LEN = 24
 FIRST_SERVER = 2  # host number of server 0 in every network; the router has 1
 UPLINK = "uplink"  # the interface on which relayed requests arrive
 UPLINK_PREFIX = 0xC0000200  # 192.0.2.0/24
+VENDOR_CLASS = b"phone"  # option 60 of the clients that form a class
+
+
+def is_in_class(number: int) -> bool:
+    """Return whether a simulated client sends ``VENDOR_CLASS``."""
+    return number % 4 == 3
 
 
 def client_chaddr(number: int, generation: int = 0) -> bytes:
@@ -20,7 +26,11 @@ def client_chaddr(number: int, generation: int = 0) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """One /24 with its dynamic range and clients. ``reservations`` holds (client number, address) pairs."""
+    """One network with its dynamic range and clients.
+
+    ``reservations``: (client number, address) pairs. ``class_addresses``: only for the clients of ``VENDOR_CLASS``.
+    ``has_subnet``: it is a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``.
+    """
 
     prefix: int
     addresses: range
@@ -28,6 +38,31 @@ class Segment:
     clients: range
     reservations: tuple[tuple[int, int], ...] = ()
     is_relayed: bool = False
+    class_addresses: range = range(0)
+    has_subnet: bool = True
+
+    def reserved_for(self, client: int) -> int | None:
+        """Return a simulated client's reserved address, if it has one."""
+        return next((address for number, address in self.reservations if number == client), None)
+
+    def open_addresses(self) -> frozenset[int]:
+        """Return the addresses that any client may get. Those that end in .0 or .255 are never leased."""
+        closed = {*self.class_addresses, *(address for _, address in self.reservations)}
+        return frozenset(x for x in self.addresses if x not in closed and x & 255 not in (0, 255))
+
+    def allows(self, client: int, address: int) -> bool:
+        """Return whether a simulated client may have an address."""
+        for number, reserved in self.reservations:
+            if reserved == address:
+                return number == client
+        return is_in_class(client) if address in self.class_addresses else address in self.addresses
+
+    def is_first_choice(self, client: int, address: int) -> bool:
+        """Return whether a simulated client may have an address, and neither it nor its class has another."""
+        if (reserved := self.reserved_for(client)) is not None:
+            return address == reserved
+        has_class_range = is_in_class(client) and bool(self.class_addresses)
+        return self.allows(client, address) and (address in self.class_addresses or not has_class_range)
 
     @property
     def router(self) -> int:
@@ -47,11 +82,31 @@ class Segment:
         """Return the servers' configuration for this network segment."""
         return Subnet(
             Network(self.prefix, PREFIX_LEN),
-            ranges=(AddressRange(self.addresses[0], self.addresses[-1]),),
+            ranges=(_as_range(self.addresses),),
             routers=(self.router,),
             relays=(Network(self.router),) if self.is_relayed else (),
             profile=Profile(lease_time_s=self.lease_s),
         )
+
+
+def _as_range(addresses: range) -> AddressRange:
+    return AddressRange(addresses[0], addresses[-1])
+
+
+def policy_of(segments: tuple[Segment, ...]) -> Policy:
+    """Return the ranges, reservations and classes with which servers serve these segments."""
+    reservations = tuple(
+        Reservation((client_chaddr(number)[:6],), address=address)
+        for segment in segments
+        for number, address in segment.reservations
+    )
+    class_ranges = tuple(_as_range(segment.class_addresses) for segment in segments if segment.class_addresses)
+    return Policy(
+        subnets=tuple(segment.subnet() for segment in segments if segment.has_subnet),
+        ranges=tuple(_as_range(segment.addresses) for segment in segments if not segment.has_subnet),
+        reservations=reservations,
+        classes=(ClientClass("phones", (VENDOR_CLASS,), ranges=class_ranges),) if class_ranges else (),
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,15 +117,8 @@ class Lan:
     has_sync_cable: bool = False  # otherwise the server link is the first client interface
     answers_probes: bool = True  # conflict detection hides duplicates, so some runs go without
     has_peer_down_timer: bool = True  # false for the setting "never"
-
-    def policy(self) -> Policy:
-        """Return the servers' subnets and reservations."""
-        reservations = tuple(
-            Reservation((client_chaddr(number)[:6],), address=address)
-            for segment in self.segments
-            for number, address in segment.reservations
-        )
-        return Policy(subnets=tuple(segment.subnet() for segment in self.segments), reservations=reservations)
+    loss: float = 0.0  # of the packets on every link
+    delay_s: float = 0.0  # the longest random delay on every link
 
     def client_links(self, number: int, server_link_mac: bytes) -> list[ClientLink]:
         """Return the client interfaces of one server."""

@@ -13,10 +13,13 @@ from ..dhcp import Message
 from ..dhcp_client import ClientState
 from ..swarm import AddressOrder, SwarmCodec
 from .checks.addresses import AddressChecker
+from .checks.configurations import Configurations
+from .checks.offers import RefusedOfferChecker
 from .checks.ownership import IdleTraffic
+from .checks.service_reports import ServiceReportChecker
 from .classic import ClassicHost
 from .client import Client
-from .client_behaviour import Behaviour, draw_behaviour
+from .client_behaviour import Behaviour, draw_behaviour, draw_oddities
 from .disk import Disk
 from .engine import Engine
 from .fault import Fault
@@ -75,7 +78,11 @@ class World:
         self._by_chaddr: dict[bytes, Client] = {}
         self._make_hosts()
         self.addresses = AddressChecker(self.observer)
+        self.configurations = Configurations(self.observer, self.gone)
+        self._refused_offers = RefusedOfferChecker(self.observer, self.configurations)
+        self.service_reports = ServiceReportChecker(self.observer)
         self.split_off: frozenset[int] = frozenset()  # the nodes on the far side of a split LAN
+        self.unplugged: frozenset[int] = frozenset()  # the nodes that reach no client
         self.naks = 0  # for unexpired leases
         self.unserved = 0
         self.converged_s: float | None = None
@@ -85,7 +92,9 @@ class World:
         for number in numbers:
             rng = self.stream(f"client {number}")
             drawn = draw_behaviour(rng, setup.lease_s) if setup.acts_randomly else Behaviour()
-            self.add_client(number, rng, setup.behaviour or drawn)
+            client = self.add_client(number, rng, setup.behaviour or drawn)
+            if setup.has_oddities:
+                client.adopt(draw_oddities(rng, self.configurations.on_node(0, number).addresses))
 
     def schedule(self) -> None:
         """Schedule the simulation's boots, client arrivals and faults."""
@@ -144,6 +153,11 @@ class World:
     def is_classic(self, number: int) -> bool:
         """Return whether a node is a classic (ddhcpd) one."""
         return number in self._classic
+
+    @property
+    def is_all_current(self) -> bool:
+        """Whether no classic node and no older release has had a part in the run."""
+        return not self._classic and not self.older
 
     def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
         """Create a simulated client that is not yet connected."""
@@ -205,10 +219,15 @@ class World:
 
     def offered(self, client: Client) -> None:
         """Record an OFFER for the simulation's checks."""
+        self.service_reports.offered(client)
 
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         """Record an ACK that ``host`` sent and ``granter`` approved. ``client_state``: before the ACK."""
         self.addresses.bound(client.number, client.address, client.lease_ends_at, host, granter, client_state)
+        self._refused_offers.acknowledged(client)
+        self.service_reports.forget(client)
+        if not self._classic:
+            self.configurations.acknowledged(client)
         if client.waiting_since is not None:
             self.allocations += 1
             self.latencies_s.append(self.engine.now - client.waiting_since)
@@ -225,6 +244,8 @@ class World:
         """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
         self.observer.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
         self.naks += is_valid
+        if self.is_all_current:
+            self._refused_offers.refused(client, host.number)
 
     # --- machine faults ---------------------------------------------------------------------------
 
@@ -262,6 +283,13 @@ class World:
 
     def connectivity_changed(self) -> None:
         """Notify the checks that a simulated machine or link may have failed or returned."""
+
+    def edit(self, number: int, version: int) -> None:
+        """Give a ddhcp node another version of the configuration."""
+        host = self.hosts[number]
+        if isinstance(host, DdhcpHost):
+            self.configurations.edit(number, version)
+            host.reconfigure(self.setup.node_config(version))
 
     def declare_down(self, number: int) -> None:
         """Run the operator's peer-down command for a node on all others."""

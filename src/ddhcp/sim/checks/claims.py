@@ -5,14 +5,19 @@ from __future__ import annotations
 from ...core.pool import dotted
 from ...dhcp import Message
 from ..observer import Observer
+from .configurations import Configurations
 
 MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for transit and drift
 
 
 class ClaimChecker:
-    """Compares every lease that a ddhcp node grants with the claims announced for its address block."""
+    """Compares every lease that a ddhcp node grants with the claims announced for its address block.
 
-    def __init__(self, observer: Observer, classic: frozenset[int]) -> None:
+    A reserved address needs no claim, since no node gives it to another client (rule 8).
+    """
+
+    def __init__(self, observer: Observer, classic: frozenset[int], configurations: Configurations) -> None:
+        self._configurations = configurations
         self._observer = observer
         self._classic = classic
         observer.on_ack.append(self._on_ack)
@@ -28,7 +33,7 @@ class ClaimChecker:
 
     def _check(self, number: int, address: int, lease_s: int) -> None:
         observer = self._observer
-        if number in self._classic or address not in observer.setup.pool:
+        if number in self._classic or address not in observer.setup.pool or self._configurations.is_reserved(address):
             return
         index = observer.setup.pool.index_of(address)
         now = observer.engine.now

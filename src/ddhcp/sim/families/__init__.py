@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
+from .edits import draw_mesh_edits
 from .family import Family, Fixed
-from .lan import ANY, CLOCKS, DISKS, MAINTENANCE, PARTITIONS, WITHOUT_DATA_LOSS, LanFamily
+from .lan import ANY, CLOCKS, DISKS, EDITS, MAINTENANCE, PARTITIONS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
 from .ordinary import draw_setup
@@ -32,6 +33,16 @@ LAN_FAMILIES = {
     LanFamily("subnets", (ANY, ANY), relay_share=0.4, segments=3): "LAN: outages with three local or relayed subnets",
     LanFamily("upgrade", ((Script.rolling_upgrade,),), relay_share=0.2):
         "LAN: a rolling upgrade from the release given with --older",
+    LanFamily("edits", (EDITS, EDITS, (*EDITS, *MAINTENANCE), EDITS), relay_share=0.2, loss_share=0.2, is_untidy=True):
+        "LAN: ranges, reservations, classes and lease times are edited",
+    LanFamily(
+        "readme", (EDITS, (*ANY, Script.unplug), EDITS), cable_share=0.0, never_share=0.0, loss_share=0.3,
+        is_untidy=True, is_readme=True,
+    ): "LAN: the README's command line with default timers, edits and outages",
+    LanFamily("lossy", (ANY, ANY), relay_share=0.2, loss_share=1.0, is_untidy=True):
+        "LAN: outages while every link loses and delays packets",
+    LanFamily("unplugged", ((Script.unplug,), (Script.unplug, *MAINTENANCE)), never_share=0.1, is_untidy=True):
+        "LAN: a running server is cut off for longer than the peer-down timer",
 }  # fmt: skip
 
 FAMILIES = {
@@ -56,6 +67,7 @@ FAMILIES = {
         Family(
             "adoption", "a client requests its old address while the owner is partitioned", draw_adoption,
         ),
+        Family("mesh-edits", "ranges, reservations and classes are edited while clients roam", draw_mesh_edits),
         *(Family(family.name, summary, family) for family, summary in LAN_FAMILIES.items()),
     )
 }  # fmt: skip

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from ...core.config import DEFAULT_LEAD_TIME_S
+from ...core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, DEFAULT_LEASE_TIME_S
 from ..client_behaviour import Behaviour
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
@@ -18,6 +18,8 @@ RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: 
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
 LEAD_TIMES_PER_LEASE = 12  # likewise the renewals of unreplicated leases during a long outage
 MAX_SERVERS = 8
+README_RANGE = range(100, 200)  # host numbers
+VISITOR_SHARE = 0.2  # of the clients; each stands for about three leases
 PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16.5.0
 
 MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
@@ -26,11 +28,16 @@ PARTITIONS = (Script.server_link_failure, Script.split)
 CLOCKS = (Script.pause, Script.clock_step)
 WITHOUT_DATA_LOSS = (*MAINTENANCE, *PARTITIONS, Script.full_disk, Script.pause)
 ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
+EDITS = (Script.edit, Script.edit, Script.edit, Script.missed_edit)
 
 
 @dataclass(frozen=True)
 class LanFamily:
-    """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run."""
+    """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run.
+
+    ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with
+    its range and all defaults.
+    """
 
     name: str
     steps: tuple[tuple[Outage, ...], ...]
@@ -40,11 +47,15 @@ class LanFamily:
     never_share: float = 0.2
     segments: int = 1
     between: Outage = Script.calm
+    loss_share: float = 0.0
+    is_untidy: bool = False
+    is_readme: bool = False
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
         """Generate the simulation setup of a seed. Raises ValueError."""
         rng = random.Random(f"{seed}/{self.name}")
-        script = Script(self._draw_site(rng, fixed), rng)
+        setup = self._draw_site(rng, fixed)
+        script = Script(setup, rng, _visitors(setup) if self.is_untidy else ())
         for outages in self.steps:
             self.between(script)
             rng.choice(outages)(script)
@@ -61,7 +72,7 @@ class LanFamily:
             raise ValueError("older releases cannot serve unrelated subnets; leave out --older")
         # Older releases cap leases at 18 hours.
         leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or "older" not in fixed]
-        lease_s = chosen(fixed, "lease_s", rng.choice(leases_s))
+        lease_s = chosen(fixed, "lease_s", DEFAULT_LEASE_TIME_S if self.is_readme else rng.choice(leases_s))
         segments: list[Segment] = []
         for position in range(self.segments):
             first_client = segments[-1].clients.stop if segments else 0
@@ -73,6 +84,8 @@ class LanFamily:
             answers_probes=rng.random() < 0.5,
             has_peer_down_timer=rng.random() >= self.never_share,
         )
+        if self.loss_share and rng.random() < self.loss_share:
+            lan = replace(lan, loss=rng.choice((0.0, 0.01, 0.05)), delay_s=rng.choice((0.0, 0.02, 0.1)))
         behaviour = Behaviour(
             sleep_s=3.0 * lease_s,
             asleep_s=lease_s * rng.choice((0.3, 0.8)),
@@ -86,13 +99,14 @@ class LanFamily:
             clients=segments[-1].clients.stop,
             lan=lan,
             lease_s=lease_s,
-            heartbeat_s=max(5.0, lease_s / HEARTBEATS_PER_LEASE),
+            heartbeat_s=max(DEFAULT_HEARTBEAT_S, 0.0 if self.is_readme else lease_s / HEARTBEATS_PER_LEASE),
             lead_time_s=max(DEFAULT_LEAD_TIME_S, lease_s // LEAD_TIMES_PER_LEASE),
             pool_prefix_len=24,
             behaviour=behaviour,
             commit_s=rng.choice((0.005, 0.005, 0.05)),
             drift=rng.choice((0.0, 0.0001)),
             older_share=1.0,
+            has_oddities=self.is_untidy,
         )
 
     def _draw_segment(
@@ -100,7 +114,7 @@ class LanFamily:
     ) -> Segment:
         (size,) = rng.choices(list(RANGE_SIZES), list(RANGE_SIZES.values()))
         size = max(10, size // self.segments)
-        fill = rng.uniform(0.5, 0.95)
+        fill = rng.uniform(0.3, 0.7) if self.is_untidy else rng.uniform(0.5, 0.95)
         count = round(size * fill)
         if "clients" in fixed:
             count = len(range(position, chosen(fixed, "clients", 0), self.segments))
@@ -110,6 +124,18 @@ class LanFamily:
         start = rng.randint(0, max(0, len(usable) - size))
         addresses = usable[start : start + size]
         clients = range(first_client, first_client + count)
+        if self.is_readme:
+            addresses = range(prefix + README_RANGE.start, prefix + README_RANGE.stop)
+            return Segment(prefix, addresses, lease_s, clients, has_subnet=False)
         reserved = rng.sample(rng.choice((addresses, usable)), min(count // 3, rng.choice((0, 2, 4))))
         reservations = tuple(zip(clients, reserved, strict=False))
         return Segment(prefix, addresses, lease_s, clients, reservations, rng.random() < self.relay_share)
+
+
+def _visitors(setup: Setup) -> tuple[int, ...]:
+    """Return the last clients of each segment; the first ones have the reservations."""
+    return tuple(
+        number
+        for segment in setup.segments
+        for number in segment.clients[::-1][: int(VISITOR_SHARE * len(segment.clients))]
+    )

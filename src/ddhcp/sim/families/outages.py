@@ -7,17 +7,37 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
-from ..fault import FREEZE, MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from ..fault import (
+    EDIT,
+    FREEZE,
+    MOVE,
+    PEER_DOWN,
+    PERMANENT,
+    ROLLBACK,
+    RUSH,
+    SNAPSHOT,
+    SPLIT,
+    STOP_S,
+    UNPLUG,
+    UPGRADE,
+    VISITS,
+    Fault,
+)
 from ..setup import Setup
+from ..topology import FIRST_SERVER, Segment
+from .edits import OF_ANYTHING, OF_RANGES, Edit, add_reservation, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
 BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
 
 
 class Script:
-    """Builds the faults of one simulation run. Each public method appends one outage and advances ``at`` to its end."""
+    """Builds the faults of one simulation run. Each public method appends one outage and advances ``at`` to its end.
 
-    def __init__(self, setup: Setup, rng: random.Random) -> None:
+    The clients in ``visitors`` come and go throughout the run.
+    """
+
+    def __init__(self, setup: Setup, rng: random.Random, visitors: tuple[int, ...] = ()) -> None:
         assert setup.lan is not None
         self._setup = setup
         self._lan = setup.lan
@@ -25,8 +45,11 @@ class Script:
         self._faults: list[Fault] = []
         self._calm_s = 60.0 + 5 * setup.heartbeat_s
         self._reserved = tuple(number for segment in self._lan.segments for number, _ in segment.reservations)
-        self._dynamic = tuple(number for number in range(setup.clients) if number not in self._reserved)
+        self._dynamic = tuple(number for number in range(setup.clients) if number not in self._reserved + visitors)
+        self._versions = [self._lan.segments]
         self.at = setup.settled_s
+        if visitors:
+            self._faults.append(Fault(VISITS, self.at, math.inf, value=max(200.0, setup.lease_s / 2), clients=visitors))
         # Every other reserved host boots for the first time during an outage.
         arrival_s = rng.choice((60.0, 0.3 * setup.lease_s))
         self._faults.append(Fault(MOVE, self.at, self.at + arrival_s, clients=self._dynamic + self._reserved[::2]))
@@ -37,7 +60,9 @@ class Script:
         end = max(self.at, *(fault.until for fault in self._faults if fault.until < math.inf))
         faults = sorted(self._faults, key=lambda fault: fault.at)
         return self._setup.replaced(
-            safety_s=end, script=tuple(replace(fault, until=min(fault.until, end)) for fault in faults)
+            safety_s=end,
+            script=tuple(replace(fault, until=min(fault.until, end)) for fault in faults),
+            edits=tuple(self._versions[1:]),
         )
 
     def calm(self) -> None:
@@ -118,6 +143,39 @@ class Script:
         self._maybe_restart(self._server(), length_s)
         self._outage(SPLIT, self._server(), length_s)
 
+    def unplug(self) -> None:
+        """Schedule a period in which a running server reaches nobody, often for longer than the peer-down timer."""
+        self._outage(UNPLUG, self._server(), self._length((0.6, 3.5, 5.0)))
+
+    def edit(self) -> None:
+        """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
+        rng, nodes = self._rng, self._setup.nodes
+        pause_s = rng.choice((0.0, 2.0, self._length(BELOW_TIMER)))
+        faults = roll_out(
+            self._edited(OF_ANYTHING), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
+        )
+        self._faults += faults
+        self._pass(faults[-1].at + 2.0 - self.at + self._length(BELOW_TIMER))
+
+    def missed_edit(self) -> None:
+        """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
+        server, length_s = self._server(), self._length(BELOW_TIMER)
+        version, at = self._edited((*OF_RANGES, add_reservation)), self.at + length_s * self._rng.random()
+        self._faults.append(Fault(EDIT, at, at, self._others(server), version))
+        self._outage("crash", server, length_s)
+        self._pass(self._length(BELOW_TIMER))
+        self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
+
+    def _edited(self, edits: tuple[Edit, ...]) -> int:
+        """Add a version of the configuration with one of these edits, and return its number."""
+        segments: list[Segment] = list(self._versions[-1])
+        position = self._rng.randrange(len(segments))
+        segment = segments[position]
+        usable = range(segment.prefix + FIRST_SERVER + self._setup.nodes, segment.prefix + 255)
+        segments[position] = self._rng.choice(edits)(segment, usable, self._rng) if segment.clients else segment
+        self._versions.append(tuple(segments))
+        return len(self._versions) - 1
+
     def rolling_upgrade(self) -> None:
         """Schedule a restart of each server in turn into the current release."""
         for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
@@ -166,8 +224,11 @@ class Script:
     def _server(self) -> int:
         return self._rng.randrange(self._setup.nodes)
 
+    def _others(self, server: int) -> tuple[int, ...]:
+        return tuple(number for number in range(self._setup.nodes) if number != server)
+
     def _length(self, leases: tuple[float, ...] = LONG) -> float:
-        lease_s = min(segment.lease_s for segment in self._lan.segments)
+        lease_s = min(segment.lease_s for segments in self._versions for segment in segments)
         return self._rng.choice((5.0, min(400.0, lease_s), *(lease_s * factor for factor in leases)))
 
 

@@ -6,9 +6,10 @@ import math
 
 from ...core.pool import dotted
 from ...dhcp import Message
+from ..checks.configurations import Configurations
 from ..client import Client
 from ..observer import Observer
-from ..topology import Segment
+from ..topology import Segment, client_chaddr
 from .availability import Availability
 
 MAX_WAIT_S = 100.0  # five DISCOVERs
@@ -23,35 +24,57 @@ class AllocationChecker:
     until the outage is over, because a missing server may have renewed them.
     """
 
-    def __init__(self, observer: Observer, availability: Availability, segment: Segment) -> None:
+    def __init__(
+        self, observer: Observer, availability: Availability, configurations: Configurations, segment: Segment
+    ) -> None:
+        setup = observer.setup
+        leases_s = [x.lease_s for each in (setup.segments, *setup.edits) for x in each if x.prefix == segment.prefix]
         self._observer = observer
         self._availability = availability
+        self._configurations = configurations
         self._segment = segment
-        self._lead_s = observer.setup.lead_time_s
-        self._reserved = dict(segment.reservations)
-        self._free_at = {address: 0.0 for address in segment.addresses if address not in self._reserved.values()}
+        self._shortest_s, self._longest_s = min(leases_s), max(leases_s)
+        self._lead_s = min(setup.lead_time_s, setup.longest_lease_s)
+        self._free_at: dict[int, float] = {}
+        self._free_for: dict[int, dict[bytes, float]] = {}  # the same by the client that had the address
+        self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
-        self._free_then = len(self._free_at)
+        self._free_then = len(segment.open_addresses())
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         """Count an address as leased. The server cannot know whether the client receives the ACK."""
-        if message.yiaddr in self._free_at and message.lease_time_s is not None:
-            free_at = self._observer.engine.now + message.lease_time_s + self._segment.lease_s
-            self._free_at[message.yiaddr] = max(self._free_at[message.yiaddr], free_at)
+        if message.lease_time_s is not None:
+            free_at = self._observer.engine.now + message.lease_time_s + self._longest_s
+            self._free_at[message.yiaddr] = max(self._free_at.get(message.yiaddr, 0.0), free_at)
+            self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = self._free_at[message.yiaddr]
+
+    def packet_lost(self, client: Client) -> None:
+        """Start measuring a simulated client's wait again."""
+        self._lost_at[client.number] = self._observer.engine.now
 
     def acknowledged(self, client: Client) -> None:
-        """Check the address in an ACK to a simulated client."""
-        address = client.address
-        reserved = self._reserved.get(client.number)
-        if reserved is None and address not in self._free_at:
-            text = f"c{client.number} gets {dotted(address)}, which is reserved or outside its range"
-            self._observer.violation("I13", text, address=address)
-        elif reserved not in (None, address) and self._observer.setup.older is None:
-            text = f"c{client.number} gets {dotted(address)} instead of its reserved address"
+        """Check that an ACK to a reserved host names its address."""
+        reserved = self._reserved_for(client)
+        if reserved not in (None, client.address) and self._observer.setup.older is None:
+            text = f"c{client.number} gets {dotted(client.address)} instead of its reserved address"
             self._observer.violation("I13", text, address=reserved)
+
+    def _reserved_for(self, client: Client) -> int | None:
+        """Return the reserved address of a client once all servers know it and no other client can have it."""
+        if client.chaddr != client_chaddr(client.number):
+            return None  # another device
+        configurations = self._configurations
+        if configurations.edited_at == -math.inf:
+            return self._segment.reserved_for(client.number)
+        self.checkpoint()
+        if not configurations.is_uniform or configurations.edited_at > self._complete_at:
+            return None
+        reserved = configurations.in_force(client.number)[-1].reserved_for(client.number)
+        others = [at for chaddr, at in self._free_for.get(reserved or 0, {}).items() if chaddr != client.chaddr]
+        return reserved if max(others, default=0.0) <= self._complete_at else None
 
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
@@ -66,16 +89,19 @@ class AllocationChecker:
         availability, now, lan = self._availability, self._observer.engine.now, self._observer.setup.lan
         self._declared_at = max([self._declared_at, *availability.declared_down_at.values()])
         self._outage_since = math.inf if availability.is_complete else min(self._outage_since, availability.changed_at)
-        timer_s = 2 * self._segment.lease_s + 100
+        timer_s = 2 * self._shortest_s + 100
         if lan and lan.has_peer_down_timer and now + availability.sync_s >= self._outage_since + timer_s:
             self._declared_at = max(self._declared_at, min(now, availability.changed_at + timer_s))
 
     def waiting(self, client: Client, servers: list[int]) -> None:
         """Check a simulated client that still has no address and can reach these servers."""
         availability, now = self._availability, self._observer.engine.now
-        if client.waiting_since is None or now - client.waiting_since < MAX_WAIT_S:
+        if (
+            client.waiting_since is None
+            or now - max(client.waiting_since, self._lost_at.get(client.number, 0.0)) < MAX_WAIT_S
+        ):
             return
-        if availability.stable_s < availability.sync_s + MAX_WAIT_S:
+        if min(availability.stable_s, now - self._configurations.edited_at) < availability.sync_s + MAX_WAIT_S:
             return
         recovery_s = self._lead_s + availability.sync_s + MAX_WAIT_S
         ready = [
@@ -86,10 +112,10 @@ class AllocationChecker:
         if not ready or now < availability.upgraded_at:
             return
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
-        if (reserved := self._reserved.get(client.number)) is not None:
+        if (reserved := self._reserved_for(client)) is not None:
             self._observer.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
         elif (usable := self._usable(len(ready))) >= SLACK:
-            example = min(self._free_at, key=self._free_at.__getitem__)
+            example = min(sorted(self._open()), key=lambda address: self._free_at.get(address, 0.0))
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
             self._observer.violation("I14", f"{text}; {dotted(example)} is free", address=example)
 
@@ -102,17 +128,24 @@ class AllocationChecker:
         if ready + len(declared) == len(availability.hosts) and availability.is_connected:
             # A restart may begin the waiting periods again.
             waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - MAX_WAIT_S
-            if waited_s > self._lead_s + self._observer.setup.lease_s and not self._is_recovering():
+            if waited_s > self._lead_s + self._observer.setup.longest_lease_s and not self._is_recovering():
                 return self._free(now - MAX_WAIT_S)
             if waited_s > self._lead_s:
                 return free
+        if self._configurations.edited_at > self._complete_at:
+            return 0  # the servers have not divided the new range among themselves
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
 
     def _is_recovering(self) -> bool:
         """Return whether a lost disk, a peer-down, an upgrade or a stopped clock may delay the reuse of leases."""
         servers, setup = self._availability, self._observer.setup
         lost_at = max(self._declared_at, servers.upgraded_at, servers.thawed_at, *servers.disk_lost_at.values())
-        return self._observer.engine.now - lost_at < setup.lease_s + self._lead_s + servers.sync_s
+        return self._observer.engine.now - lost_at < setup.longest_lease_s + self._lead_s + servers.sync_s
 
     def _free(self, since: float) -> int:
-        return sum(at <= since for at in self._free_at.values())
+        return sum(self._free_at.get(address, 0.0) <= since for address in self._open())
+
+    def _open(self) -> frozenset[int]:
+        """Return the addresses that every server may give to any client."""
+        segments = self._configurations.in_force(self._segment.clients[0]) if self._segment.clients else [self._segment]
+        return frozenset.intersection(*(segment.open_addresses() for segment in segments))

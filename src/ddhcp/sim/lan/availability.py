@@ -8,8 +8,7 @@ import math
 from ..engine import Engine
 from ..host import DdhcpHost
 from ..network import Network
-
-STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
+from ..setup import STARTUP_S
 
 
 class Availability:
@@ -19,11 +18,11 @@ class Availability:
     exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise.
     """
 
-    def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], heartbeat_s: float) -> None:
+    def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
         self._engine = engine
         self._network = network
         self.hosts = hosts
-        self.sync_s = STARTUP_S + 4 * heartbeat_s
+        self.sync_s = sync_s
         self.working_since: dict[int, float] = {}
         self.connected_since: dict[tuple[int, int], float] = {}
         self.changed_at = 0.0

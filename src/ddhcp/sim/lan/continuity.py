@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 
 from ...core.pool import dotted
+from ...dhcp import Message
+from ..checks.configurations import Configurations
 from ..client import Client
 from ..observer import Observer
 from .availability import Availability
 
 IGNORED_REQUESTS = 2  # before an expiry counts; a single one may coincide with a fault
+SAME_REQUEST_S = 2.0  # between the ACKs of several servers for one broadcast
 FULL_LENGTH = 0.95  # of the configured lease time
 
 
@@ -22,6 +26,7 @@ class _Grant:
     """
 
     address: int
+    granter: int
     chaddr: bytes
     until: float
     is_full_length: bool
@@ -33,15 +38,27 @@ class _Grant:
 class ContinuityChecker:
     """Derives which servers must know a lease from their connectivity, so a missing replica is no excuse."""
 
-    def __init__(self, observer: Observer, availability: Availability) -> None:
+    def __init__(self, observer: Observer, availability: Availability, configurations: Configurations) -> None:
         self._observer = observer
         self._availability = availability
+        self._configurations = configurations
         self._grants: dict[int, _Grant] = {}
+        self._granted_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
+        observer.on_ack.append(self._on_ack)
+
+    def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        if message.yiaddr:
+            self._granted_at[number, message.chaddr] = self._observer.engine.now
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
         if self._responsible(client, servers):
             self._grants[client.number].ignored += 1
+
+    def packet_lost(self, client: Client) -> None:
+        """Start counting a simulated client's unanswered requests again."""
+        if (grant := self._grants.get(client.number)) is not None:
+            grant.ignored = 0
 
     def acknowledged(self, client: Client, granter: int, servers: list[int], share: float) -> None:
         """Check and record an ACK for ``share`` of the configured lease time."""
@@ -50,14 +67,14 @@ class ContinuityChecker:
         responsible = self._responsible(client, servers)
         if last is not None and last.until > now and responsible and self._availability.is_current(granter):
             if last.address != client.address:
-                if self._can_know(granter, last):
+                if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
                     self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
                 text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
                 self._observer.violation("I16", text, address=last.address)
         knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()
         self._grants[client.number] = _Grant(
-            client.address, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}, knew
+            client.address, granter, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}, knew
         )
 
     def _can_know(self, server: int, grant: _Grant) -> bool:
@@ -67,14 +84,31 @@ class ContinuityChecker:
 
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
-        if (responsible := self._responsible(client, servers)) and self._availability.is_current(sender):
+        responsible = self._responsible(client, servers)
+        if responsible and self._availability.is_current(sender) and not self._is_edited_away(client, sender):
             self._lost(client, f"gets a NAK from n{sender}", responsible)
         self.released(client)
+
+    def _is_edited_away(self, client: Client, sender: int) -> bool:
+        """Return whether an edit justifies a NAK. It does not while the partner that alone granted it allows it."""
+        grant, configurations, availability = self._grants[client.number], self._configurations, self._availability
+        last_at = grant.known_since.get(grant.granter, -math.inf)
+        if self._granted_at.get((sender, grant.chaddr), -math.inf) > last_at - SAME_REQUEST_S:
+            return configurations.may_be_moved(client.number, grant.address)
+        settled_at = max(availability.connected_since.get((grant.granter, sender), math.inf), configurations.edited_at)
+        is_backed = self._observer.engine.now > settled_at + availability.sync_s and configurations.on_node(
+            grant.granter, client.number
+        ).is_first_choice(client.number, grant.address)
+        return configurations.may_be_moved(client.number, grant.address) and not is_backed
 
     def expired(self, client: Client, servers: list[int]) -> None:
         """Check a lease that expired while its client was trying to renew it."""
         grant = self._grants.get(client.number)
-        if grant is not None and grant.ignored >= IGNORED_REQUESTS:
+        if (
+            grant is not None
+            and grant.ignored >= IGNORED_REQUESTS
+            and (self._configurations.is_uniform or not self._configurations.may_be_moved(client.number, grant.address))
+        ):
             self._lost(client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers))
         self.released(client)
 

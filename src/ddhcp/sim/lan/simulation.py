@@ -40,15 +40,17 @@ class LanSimulation(World):
         self._lan = setup.lan
         self._servers = self.ddhcp_hosts()
         self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
-        self._availability = Availability(self.engine, self.network, self._servers, setup.heartbeat_s)
-        self._continuity = ContinuityChecker(self.observer, self._availability)
+        self._availability = Availability(self.engine, self.network, self._servers, setup.sync_s)
+        self._continuity = ContinuityChecker(self.observer, self._availability, self.configurations)
         self._allocation = {
-            segment: AllocationChecker(self.observer, self._availability, segment) for segment in self._lan.segments
+            segment: AllocationChecker(self.observer, self._availability, self.configurations, segment)
+            for segment in self._lan.segments
         }
         self._by_address = {
             segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
         }
         self._lost_disks: set[int] = set()
+        self._link_rng = self.stream("client networks")
 
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
@@ -58,7 +60,7 @@ class LanSimulation(World):
         """Run until every lease must have been renewed, then check the replicas once more."""
         for client in self.clients.values():
             client.stop_random_actions()
-        if advance("liveness", self.now + self.setup.lease_s + self._availability.sync_s):
+        if advance("liveness", self.now + self.setup.longest_lease_s + self._availability.sync_s):
             self._continuity.check_replicas()
             check_health(self.observer, self._availability)
             self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
@@ -91,7 +93,9 @@ class LanSimulation(World):
     # --- the client networks --------------------------------------------------------------------
 
     def reaches(self, client: Client, host: Host) -> bool:
-        return client.host is not None and (client.host.number in self.split_off) == (host.number in self.split_off)
+        if client.host is None or host.number in self.unplugged:
+            return False
+        return (client.host.number in self.split_off) == (host.number in self.split_off)
 
     def _reachable(self, client: Client) -> list[int]:
         return [host.number for host in self._servers if self.reaches(client, host)]
@@ -101,12 +105,34 @@ class LanSimulation(World):
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         peer = self._by_address.get(datagram.address)
-        if peer is not None and (peer.number in self.split_off) == (host.number in self.split_off):
+        if peer is not None and self._share_client_link(host.number, peer.number) and not self._is_lost():
             self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
             self.engine.after(
                 CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
             )
         return peer is not None
+
+    def _share_client_link(self, one: int, other: int) -> bool:
+        return all((one in side) == (other in side) for side in (self.split_off, self.unplugged))
+
+    def _is_lost(self) -> bool:
+        """Draw whether a packet on a client network is lost."""
+        return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
+
+    def _note_loss(self, client: Client) -> None:
+        """Keep the checks from blaming the servers for a packet that the client network lost."""
+        self.observer.trace.log(f"c{client.number} . a packet is lost")
+        self.service_reports.forget(client)
+        self._continuity.packet_lost(client)
+        self._allocation[self._segments[client.number]].packet_lost(client)
+
+    def answer(self, host: Host, message: Message, granter: int) -> None:
+        if not self._lan.loss and not self._lan.delay_s:
+            super().answer(host, message, granter)
+        elif not self._is_lost():
+            self.engine.after(self._lan.delay_s * self._link_rng.random(), super().answer, host, message, granter)
+        elif (client := self._by_chaddr.get(message.chaddr)) is not None:
+            self._note_loss(client)
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment, servers = self._segments[client.number], self._reachable(client)
@@ -118,12 +144,21 @@ class LanSimulation(World):
             message.hops = 1
         self.observer.client_sent(client.number, servers, message)
         data = message.encode()
+        if lost := [number for number in servers if self._is_lost()]:
+            servers = [number for number in servers if number not in lost]
+            self._note_loss(client)
         for number in servers:
             target = segment.server_address(number) if message.giaddr else destination
-            delay_s = CLIENT_DELAY_S * (1 + client.rng.random())  # any server may be first
+            delay_s = (
+                CLIENT_DELAY_S + (CLIENT_DELAY_S + self._lan.delay_s) * client.rng.random()
+            )  # any server may be first
             self.engine.after(delay_s, self._servers[number].receive_on, segment.interface, data, source, target)
+        if message.message_type == c.DISCOVER:
+            self.service_reports.discovered(client, [self._servers[number] for number in servers])
         if message.message_type in (c.RELEASE, c.DECLINE):
             self._continuity.released(client)
+        elif message.message_type == c.INFORM:
+            return
         elif client.holds_address:
             self._continuity.requested(client, servers)
         elif client.waiting_since is not None:
@@ -140,7 +175,7 @@ class LanSimulation(World):
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         super().acknowledged(client, host, granter, client_state)
         segment = self._segments[client.number]
-        share = (client.lease_ends_at - self.now) / segment.lease_s
+        share = (client.lease_ends_at - self.now) / min(x.lease_s for x in self.configurations.in_force(client.number))
         self._continuity.acknowledged(client, granter, self._reachable(client), share)
         self._allocation[segment].acknowledged(client)
 

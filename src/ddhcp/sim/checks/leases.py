@@ -1,0 +1,69 @@
+"""Check at the end of a mesh's run that free addresses are used (invariant I14) and leases replicated (I15)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from ...core.policy import DEFAULT_DECLINE_PROBATION_S
+from ...core.pool import dotted
+from ...dhcp import Message
+from ...dhcp_client import ClientState
+from ..client import Client
+from ..host import DdhcpHost
+from ..observer import Observer
+from .addresses import AddressChecker
+from .configurations import Configurations
+
+MAX_WAIT_S = 200.0  # three DISCOVERs at the longest interval
+REPLICATION_S = 30.0  # for a new lease to reach its replicas
+
+
+class LeaseChecker:
+    """Judges a mesh of current nodes after its faults have ended."""
+
+    def __init__(self, observer: Observer, addresses: AddressChecker, configurations: Configurations) -> None:
+        self._observer = observer
+        self._addresses = addresses
+        self._configurations = configurations
+        self._used_until: dict[int, float] = {}
+        observer.on_ack.append(self._on_ack)
+
+    def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        self._use(message.yiaddr, message.lease_time_s or 0)
+
+    def declined(self, address: int) -> None:
+        """Record a DECLINE, after which the address is quarantined."""
+        self._use(address, DEFAULT_DECLINE_PROBATION_S)
+
+    def _use(self, address: int, seconds: float) -> None:
+        self._used_until[address] = max(self._used_until.get(address, 0.0), self._observer.engine.now + seconds)
+
+    def check_supply(self, clients: Iterable[Client]) -> None:
+        """Check that no client waits while an address is free. Call once the waits after every fault are over."""
+        setup, now = self._observer.setup, self._observer.engine.now
+        free_by = now - MAX_WAIT_S - setup.lease_s  # a restarted node restores a lease for up to twice its time
+        for client in clients:
+            if client.is_served or client.state is ClientState.OFF or client.waiting_since is None:
+                continue
+            segments = self._configurations.in_force(client.number)
+            if now - client.waiting_since < MAX_WAIT_S or not segments:
+                continue
+            usable = frozenset.intersection(*(segment.open_addresses() for segment in segments))
+            if free := [address for address in usable if self._used_until.get(address, 0.0) < free_by]:
+                text = f"c{client.number} has waited {now - client.waiting_since:.0f} s, although {len(free)} addresses"
+                self._observer.violation("I14", f"{text} are free, such as {dotted(min(free))}", address=min(free))
+
+    def check_replicas(self, clients: Iterable[Client], hosts: Sequence[DdhcpHost]) -> None:
+        """Check that each lease in use is on as many of the running ``hosts`` as are configured."""
+        now = self._observer.engine.now
+        expected = min(len(hosts), 1 + hosts[0].config.replicas)
+        for client in clients:
+            holders = self._addresses.holders(client.address)
+            if not client.is_served or len(holders) != 1 or now - holders[0].since < REPLICATION_S:
+                continue
+            stored = [f"n{host.number}" for host in hosts if host.disk.has_lease(client.address, client.chaddr)]
+            if len(stored) < expected:
+                text = f"the lease of {dotted(client.address)} to c{client.number} should be on {expected} disks"
+                self._observer.violation(
+                    "I15", f"{text}, but is on {', '.join(stored) or 'none'}", address=client.address
+                )

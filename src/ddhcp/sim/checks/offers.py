@@ -1,0 +1,41 @@
+"""Check that no client is refused the address that it was just offered (invariant I19)."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from ...core.pool import dotted
+from ...dhcp_client import ClientState
+from ..client import Client
+from ..observer import Observer
+from .configurations import Configurations
+
+LOOP = 3  # refused offers in a row; no fault excuses that many
+JUST_NOW_S = 5.0  # from an OFFER to the NAK of its first REQUEST
+
+
+class RefusedOfferChecker:
+    """An offer may be overtaken by an edit or a fault, but not otherwise, and not again and again."""
+
+    def __init__(self, observer: Observer, configurations: Configurations) -> None:
+        self._observer = observer
+        self._configurations = configurations
+        self._in_a_row: Counter[int] = Counter()
+
+    def acknowledged(self, client: Client) -> None:
+        """Record that a simulated client's request was granted."""
+        self._in_a_row.pop(client.number, None)
+
+    def refused(self, client: Client, sender: int) -> None:
+        """Check a NAK from a swarm in which every node runs the current release."""
+        if client.state is not ClientState.REQUESTING or client.attempts > 1:
+            return
+        observer = self._observer
+        self._in_a_row[client.number] += 1
+        count = self._in_a_row[client.number]
+        is_overtaken = self._configurations.edited_at >= observer.engine.now - JUST_NOW_S or observer.is_disturbed()
+        if count == LOOP or not is_overtaken:
+            text = (
+                f"n{sender} refuses c{client.number} the address {dotted(client.offered_address)} that it just offered"
+            )
+            observer.violation("I19", text + f", {count} times in a row" * (count > 1), address=client.offered_address)

@@ -1,0 +1,64 @@
+"""Check that a node whose clients go unserved does not report that it is well (invariant I21)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from ...core import Node
+from ..client import Client
+from ..host import DdhcpHost
+from ..machine import Host
+from ..observer import Observer
+
+DISCOVERS = 4
+PATIENCE_S = 55.0  # for so many DISCOVERs
+LONGEST_PAUSE_S = 66.0  # between the messages of a client that keeps trying
+
+
+@dataclass(slots=True)
+class _Series:
+    """The DISCOVERs of one device to the same processes. ``is_offered``: an offer came, but no lease."""
+
+    receivers: tuple[object, ...]
+    began_at: float
+    last_at: float
+    count: int = 0
+    is_offered: bool = False
+
+
+class ServiceReportChecker:
+    """Asks the nodes for their health whenever a client has been asking them in vain."""
+
+    def __init__(self, observer: Observer) -> None:
+        self._observer = observer
+        self._series: dict[int, _Series] = {}
+
+    def discovered(self, client: Client, hosts: Sequence[Host]) -> None:
+        """Check the hosts that a DISCOVER reaches. Those that cannot commit report that by other means."""
+        now = self._observer.engine.now
+        running = [host for host in hosts if host.is_up and not host.is_paused and not host.disk_fails]
+        receivers = (client.chaddr, *((host.number, host.incarnation) for host in running))
+        series = self._series.get(client.number)
+        if series is None or series.receivers != receivers or now - series.last_at > LONGEST_PAUSE_S:
+            series = self._series[client.number] = _Series(receivers, now, now)
+        if series.count >= DISCOVERS and now - series.began_at >= PATIENCE_S:
+            well = [f"n{host.number}" for host in running if _reports_ok(host)]
+            if well and (not series.is_offered or len(well) == len(hosts)):
+                text = f"c{client.number} has asked in vain for {now - series.began_at:.0f} s"
+                self._observer.violation("I21", f"{text}, but the health of {', '.join(well)} is ok")
+        series.count += now > series.last_at or not series.count
+        series.last_at = now
+
+    def offered(self, client: Client) -> None:
+        """Record an OFFER, after which only its sender can know that the client is not served."""
+        if (series := self._series.get(client.number)) is not None:
+            series.is_offered = True
+
+    def forget(self, client: Client) -> None:
+        """End a client's series, because it got a lease or the network lost one of its packets."""
+        self._series.pop(client.number, None)
+
+
+def _reports_ok(host: Host) -> bool:
+    return isinstance(host, DdhcpHost) and isinstance(host.node, Node) and host.node.service.view(host.now()).is_ok

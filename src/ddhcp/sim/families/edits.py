@@ -1,0 +1,114 @@
+"""Draw the edits that operators make to a configuration while clients hold leases."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from dataclasses import replace
+
+from ..client_behaviour import Behaviour
+from ..fault import EDIT, MOVE, STOP_S, Fault
+from ..setup import Setup
+from ..topology import Segment
+from .family import Fixed, chosen, prefix_len_for
+
+MESH_EDITS = 4  # in a run of the family "mesh-edits"
+SMALLEST_RANGE = 4
+
+# Takes the present segment, the addresses that hosts may have, and a random source.
+Edit = Callable[[Segment, range, random.Random], Segment]
+
+
+def narrow_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Cut up to half of the addresses off one end of the range."""
+    addresses = segment.addresses
+    kept = max(SMALLEST_RANGE, round(len(addresses) * rng.uniform(0.5, 0.9)))
+    return replace(segment, addresses=rng.choice((addresses[:kept], addresses[-kept:])))
+
+
+def widen_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Add addresses at both ends of the range."""
+    addresses, most = segment.addresses, len(segment.addresses) // 2
+    start, stop = addresses.start - rng.randint(0, most), addresses.stop + rng.randint(0, most)
+    return replace(segment, addresses=range(max(usable.start, start), min(usable.stop, stop)))
+
+
+def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Move the range, so that it overlaps the old one or not."""
+    size = len(segment.addresses)
+    start = segment.addresses.start + round(size * rng.choice((-1.0, -0.5, 0.5, 1.0)))
+    start = max(usable.start, min(usable.stop - size, start))
+    return replace(segment, addresses=range(start, start + size))
+
+
+def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Reserve an address for a client, or change its reservation. Another client may hold that address."""
+    client, address = rng.choice(segment.clients), rng.choice(rng.choice((segment.addresses, usable)))
+    others = tuple(each for each in segment.reservations if each[0] != client and each[1] != address)
+    return replace(segment, reservations=(*others, (client, address)))
+
+
+def remove_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Remove a reservation, or add one if there is none."""
+    if not segment.reservations:
+        return add_reservation(segment, usable, rng)
+    removed = rng.choice(segment.reservations)
+    return replace(segment, reservations=tuple(each for each in segment.reservations if each != removed))
+
+
+def change_class(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Give a class addresses of its own, inside the range or anywhere, or remove that class."""
+    if segment.class_addresses:
+        return replace(segment, class_addresses=range(0))
+    within, size = rng.choice((segment.addresses, usable)), max(2, len(segment.addresses) // 4)
+    start = rng.randint(0, len(within) - size)
+    return replace(segment, class_addresses=within[start : start + size])
+
+
+def change_lease_time(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Halve or double the lease time."""
+    return replace(segment, lease_s=rng.choice((max(1, segment.lease_s // 2), segment.lease_s * 2)))
+
+
+OF_RANGES: tuple[Edit, ...] = (narrow_range, widen_range, move_range, change_class)
+OF_ADDRESSES: tuple[Edit, ...] = (*OF_RANGES, add_reservation, remove_reservation)
+OF_ANYTHING: tuple[Edit, ...] = (*OF_ADDRESSES, change_lease_time)
+
+
+def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_restart: bool) -> list[Fault]:
+    """Return the faults that give ``nodes`` a version of the configuration, ``pause_s`` apart."""
+    faults = []
+    for node in nodes:
+        if by_restart:
+            faults.append(Fault("stop", at, at + 1.0, (node,)))
+            at += STOP_S
+        faults.append(Fault(EDIT, at, at, (node,), version))
+        at += pause_s + 2.0 * by_restart
+    return faults
+
+
+def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
+    """Generate edits of a mesh's ranges, reservations and classes while odd clients roam."""
+    rng = random.Random(f"{seed}/mesh-edits")
+    nodes = chosen(fixed, "nodes", rng.choice((2, 3, 4, 6)))
+    clients = chosen(fixed, "clients", nodes * rng.choice((2, 4)))
+    lease_s = chosen(fixed, "lease_s", rng.choice((60, 120)))
+    behaviour = Behaviour(roam_s=lease_s, sleep_s=4.0 * lease_s, asleep_s=0.7 * lease_s, restart_share=0.3)
+    setup = Setup(
+        nodes=nodes, clients=clients, lease_s=lease_s, block_bits=rng.choice((2, 3)), block_timeout_s=20,
+        pool_prefix_len=prefix_len_for(rng.choice((2, 4)) * (clients + 4 * nodes)), tentative_timeout_s=3,
+        loss=rng.choice((0.0, 0.0, 0.05)), behaviour=behaviour, has_oddities=True, join_s=30.0, looks_for_leaks=False,
+    )  # fmt: skip
+    (segment,) = setup.segments
+    usable, at = segment.addresses, setup.settled_s + 60.0
+    edits: list[tuple[Segment, ...]] = []
+    script: list[Fault] = []
+    for _ in range(MESH_EDITS):
+        segment = rng.choice(OF_ADDRESSES)(segment, usable, rng)
+        edits.append((segment,))
+        pause_s = rng.choice((0.0, 2.0, lease_s / 2))
+        script += roll_out(len(edits), rng.sample(range(nodes), nodes), at, pause_s, by_restart=rng.random() < 0.3)
+        at = script[-1].at + lease_s * rng.uniform(0.1, 1.0)
+        script.append(Fault(MOVE, at, at + 10.0))
+        at += 10.0 + lease_s * rng.random()
+    return setup.replaced(safety_s=at, script=tuple(script), edits=tuple(edits))
