@@ -15,11 +15,15 @@ MODEL = Path(__file__).parents[2] / "model"
 RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "failover.pml").read_text().partition("RULE(")[0], re.MULTILINE)
 
 PAIR = "NODES=2 MEMBERS=1 RETURNS=1 DELAY=1"
-BOTH_FAIL = "NODES=2 FAILURES=2 RETURNS=1"
 THREE = "MOVES=1"
 THIRD_JOINS = "MEMBERS=2"
 ONE_RETURNS = "RETURNS=1"
 TWO_FAILURES = "FAILURES=2 ENDINGS=0"
+BELIEVING = "BELIEFS=1"
+PAIR_BELIEVING = "NODES=2 FAILURES=2 RETURNS=1 BELIEFS=1"
+RESIGNING = "RESIGNS=1"
+PAIR_RESIGNING = "NODES=2 FAILURES=2 RESIGNS=1 BELIEFS=1 MOVES=1"
+VERIFIED = [PAIR, PAIR_BELIEVING, PAIR_RESIGNING, THREE, THIRD_JOINS, ONE_RETURNS, TWO_FAILURES, BELIEVING, RESIGNING]
 # Rules that only these configurations exercise.
 NEEDED_IN = {
     "JOIN_NEEDS_ACTIVE": PAIR,
@@ -29,6 +33,14 @@ NEEDED_IN = {
     "COVER_COMPARES": TWO_FAILURES,
     "TWO_LOSSES": TWO_FAILURES,
     "REJOIN_OUTWAITS_OTHERS": TWO_FAILURES,
+    "BELIEVER_IS_SENIOR": BELIEVING,
+    "BELIEF_SPARES_REJOINED": PAIR_BELIEVING,
+    "CLIENT_HAS_LEASE": PAIR_BELIEVING,
+    "RESIGN_FLUSHES": PAIR_RESIGNING,
+    "RESIGNED_DOES_NOT_EXTEND": PAIR_RESIGNING,
+    "RESIGNED_KEEPS_FREE": PAIR_RESIGNING,
+    "RESIGNED_OUTWAITS": PAIR_RESIGNING,
+    "RESIGNED_RETURNS_FIRST": PAIR_RESIGNING,
 }
 
 
@@ -37,7 +49,7 @@ def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("parameters", [PAIR, BOTH_FAIL, THREE, THIRD_JOINS, ONE_RETURNS, TWO_FAILURES])
+@pytest.mark.parametrize("parameters", VERIFIED)
 def test_no_address_has_two_clients(parameters: str) -> None:
     result = check(parameters, "-O1")
     assert result.returncode == 0, result.stdout + result.stderr
