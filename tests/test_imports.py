@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -37,7 +38,8 @@ SUBPACKAGE_LAYERS = {
         "primitives system console dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed"
     ),
     "ddhcp.core": (
-        "identity compat state membership ownership replication bindings failover roaming clients inspection dispatch"
+        "identity compat state membership ownership replication authority bindings failover roaming clients "
+        "inspection dispatch"
     ),
 }
 
@@ -249,3 +251,8 @@ def test_compiled_packages_use_no_slice_objects() -> None:
     paths = [path for package in packages for path in package.rglob("*.py")]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]
     assert [path for path, node in calls if isinstance(node, ast.Name) and node.id == "slice"] == []
+
+
+def test_only_compat_tests_the_version_of_a_peer() -> None:
+    paths = [path for path in modules("ddhcp.core") if path.parent.name != "compat"]
+    assert [module_name(path) for path in paths if re.search(r"\.can\(|\bCAN_[A-Z]", path.read_text())] == []

@@ -18,8 +18,9 @@ METHODS = [
     ("peers", "note_message note_claim note_missing mark_identified assume_active", "membership"),
     ("peers", "set_home set_partner set_confirmed set_name", "membership"),
     # The lease table indexes addresses by block, so it mirrors each block's ownership and replica set.
-    ("leases", "set_own suspend_block resume_block", "ownership"),
-    ("leases", "add_block drop_block set_founder allow_allocation close_proposals", "state"),
+    ("leases", "set_own", "ownership"),
+    ("leases", "set_open", "authority"),
+    ("leases", "add_block drop_block set_founder close_proposals", "state"),
 ]
 # The usual variable name of a table's rows, and the one layer that may assign to their fields.
 ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}

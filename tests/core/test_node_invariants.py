@@ -225,6 +225,10 @@ class ServerMachine(RuleBasedStateMachine):
         self.start()
 
     @invariant()
+    def the_tables_agree(self) -> None:
+        self.node.check_invariants()
+
+    @invariant()
     def acknowledged_leases_are_on_disk(self) -> None:
         for client, held in getattr(self, "held", {}).items():
             if held.until > self.now and POOL.index_of(held.address) in self.blocks:

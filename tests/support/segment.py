@@ -83,6 +83,8 @@ class InVirtualTime:
             self.now = max(self.now, at)
             self.feed(e.Wake())
         self.now = end
+        if seconds >= 1:
+            self.node.check_invariants()
 
 
 class Segment(InVirtualTime):

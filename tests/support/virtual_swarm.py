@@ -16,6 +16,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 
 _LINK_DELAY_S = 0.001
+_CHECK_EVERY = 7  # advances of the time, after which one node checks its invariants
 
 
 @dataclass(slots=True, frozen=True)
@@ -54,7 +55,7 @@ class VirtualSwarm:
         self._holders: dict[int, tuple[bytes, float]] = {}
         self._last_xid: dict[bytes, int] = {}
         self._in_flight: list[tuple[float, int, int, e.Event]] = []
-        self._sequence = 0
+        self._sequence = self._runs = 0
         self.addresses = [b"\xfe\x80" + bytes(13) + bytes((number + 1,)) for number in range(count)]
         self.nodes = [Node(config, random.Random(self.rng.random())) for _ in range(count)]
         self.disks = [Disk() for _ in range(count)]
@@ -174,6 +175,9 @@ class VirtualSwarm:
             else:
                 self.feed(number, e.Wake())
         self.now = instant
+        self._runs += 1
+        if self._runs % _CHECK_EVERY == 0:
+            self.nodes[self._runs // _CHECK_EVERY % len(self.nodes)].check_invariants()
 
     def run_for(self, seconds: float) -> None:
         """Advance virtual time by ``seconds``."""

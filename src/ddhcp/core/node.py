@@ -8,9 +8,10 @@ import random
 from collections.abc import Callable
 
 from ..dhcp.constants import OPT_LEASE_TIME
-from ..swarm import CAN_TELL, Memo
+from ..swarm import Memo
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
+from .compat.capabilities import reads_memos
 from .compat.older_versions import is_upgrade
 from .config import NodeConfig
 from .dispatch.datagrams import PeerDispatcher
@@ -26,12 +27,14 @@ from .effects import (
 )
 from .errors import ConfigError
 from .events import SwarmReceived
+from .inspection.invariants import check_invariants
 from .inspection.service import ServiceInspection
 from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
 from .membership.failure_detection import BEACON
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
+from .state.absence import Cause
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decision_log import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
@@ -51,6 +54,9 @@ class Node:
     """
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
+        self._build(config, rng)
+
+    def _build(self, config: NodeConfig, rng: random.Random) -> None:
         components = self._components = Components(config, rng)
         self._context = components.context
         self._leases = components.leases
@@ -64,6 +70,7 @@ class Node:
         self._deadline = math.inf
         self._is_deadline_known = False
         self._has_stopped = False
+        self._handled_at = -math.inf
         self._handlers: dict[type, Callable[..., None]] = {
             e.Start: self._on_start,
             e.Stop: self._on_stop,
@@ -92,12 +99,12 @@ class Node:
         """Process one event and return the effects to perform, in order."""
         if self._has_stopped:
             return []  # the final announcement would not cover a lease granted now
-        self._is_deadline_known = False
+        self._is_deadline_known, self._handled_at = False, now
         self._ownership.catch_up(now)
         if self._context.authenticator.has_key:
             self._context.authenticator.catch_up(now)
         components = self._components
-        components.supervisor.catch_up(now)
+        components.absences.catch_up(now)
         if not isinstance(event, e.DhcpReceived):
             self._handlers[type(event)](event, now)
         elif event.data.startswith(BEACON):
@@ -110,6 +117,14 @@ class Node:
         if self._context.stopping:
             self._finish_stop(now)
         return self._context.take_effects()
+
+    def check_invariants(self) -> None:
+        """Raise ``InvariantError`` if the tables contradict each other. Takes time for each stored address."""
+        check_invariants(self._components, self._handled_at)
+
+    def reset(self) -> None:
+        """Forget all state but the configuration. The driver then reports the links and sends ``Start`` again."""
+        self._build(self._context.config, self._context.rng)
 
     def takes(self, event: SwarmReceived, now: float) -> bool:
         """Return False. Kept for drivers written for version 0.1, which skip :meth:`handle` if this is true."""
@@ -126,36 +141,9 @@ class Node:
         """
         if not self._is_deadline_known or self._deadline <= now:
             self._components.table.requeue_refreshed(now)
-            self._deadline = self._next_deadline()
+            self._deadline = math.inf if self._has_stopped else self._components.schedule.deadline()
             self._is_deadline_known = True
         return None if self._deadline == math.inf else self._deadline
-
-    def _next_deadline(self) -> float:
-        components = self._components
-        if self._has_stopped:
-            return math.inf
-        at = min(components.supervisor.deadline(), components.forwarding.pending.deadline())
-        at = min(at, components.channels.deadline())
-        if self._context.stopping:
-            return at
-        # mypyc inlines min() only for two arguments.
-        at = min(at, self._ownership.deadline())
-        at = min(at, components.termination.deadline())
-        at = min(at, components.load_balancer.deadline())
-        at = min(at, components.conflicts.deadline())
-        at = min(at, components.wait_queue.deadline())
-        at = min(at, components.ack_gate.deadline())
-        at = min(at, components.detector.deadline())
-        at = min(at, components.balancer.deadline())
-        at = min(at, components.discovery.deadline())
-        at = min(at, components.subnet_exchange.deadline())
-        at = min(at, components.usage.deadline())
-        at = min(at, components.strangers.deadline())
-        at = min(at, components.directory.deadline())
-        at = min(at, components.lookup.pending.deadline())
-        at = min(at, components.borrowing.pending.deadline())
-        at = min(at, components.persisted_peers.deadline())
-        return min(at, components.release_forwarding.pending.deadline())
 
     # --- startup and shutdown ---------------------------------------------------------------------
 
@@ -179,7 +167,7 @@ class Node:
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
-        components.supervisor.resynchronise(now)
+        components.absences.on_absence(Cause.START, now)
         if context.has_partner and not context.link_up:
             self._join_swarm(now)
 
@@ -188,47 +176,21 @@ class Node:
             return
         self._context.stopping = True
         self._own_blocks.abandon()
-        self._components.registry.release_at_shutdown(now)
+        self._components.claims.on_stop()
         self._components.ack_gate.run(now)
         self._components.supervisor.stop(now)
 
     def _finish_stop(self, now: float) -> None:
         if self._components.supervisor.finish_stop(now):
             self._has_stopped = True
-            self._ownership.announce_last(now)
+            if self._components.table.ours:
+                self._components.announcer.announce_last(now)
+            self._components.persisted_claims.save_all()
             self._components.discovery.announce_shutdown(now)
             self._context.effects.append(Stopped())
 
     def _on_wake(self, event: e.Wake, now: float) -> None:
-        components = self._components
-        components.forwarding.pending.run(now)
-        components.supervisor.run(now)
-        if not self._context.stopping:
-            self._run_timers(now)
-        components.settle(now)
-        components.channels.run(now)
-
-    def _run_timers(self, now: float) -> None:
-        components = self._components
-        components.ack_gate.run(now)
-        components.detector.run(now)
-        components.balancer.run(now)
-        components.discovery.run(now)
-        components.subnet_exchange.run(now)
-        components.usage.run(now)
-        components.strangers.run(now)
-        components.directory.run(now)
-        components.lookup.pending.run(now)
-        components.borrowing.pending.run(now)
-        components.release_forwarding.pending.run(now)
-        components.persisted_peers.run(now)
-        components.termination.run(now)
-        components.server.run(now)
-        components.conflicts.run(now)
-        components.wait_queue.run(now)
-        self._ownership.run(now)
-        components.peer_log.run(now)
-        self._components.served_links.ensure_supply(now)
+        self._components.schedule.run(now)
 
     # --- links ----------------------------------------------------------------------------------
 
@@ -241,7 +203,7 @@ class Node:
             components.restorer.change_address(former, now)
             context.effects.append(components.data_loss.row())
         self._join_swarm(now)
-        components.supervisor.resynchronise(now)
+        components.absences.on_absence(Cause.LINK_UP, now)
 
     def _join_swarm(self, now: float) -> None:
         self._context.link_up, self._context.link_up_at = True, now
@@ -268,34 +230,35 @@ class Node:
             self._components.detector.declare_down(peer, now, "operator")
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
-        nodes = self._context.nodes
-        was_alone, has_lapsed = not nodes, self._components.registry.may_have_lapsed(now)
-        if not self._components.registry.on_answered(event, now):
+        components, nodes = self._components, self._context.nodes
+        # After a restart, a running claim shows that the registration has lasted.
+        is_claiming = any(block.expires_at > now for block in components.table.ours.values())
+        has_lapsed = components.claims.member_s(now) <= 0 and not is_claiming
+        if not components.claims.on_answered(event, now):
             return
         if has_lapsed:
-            self._components.supervisor.fence(now)
+            components.absences.on_absence(Cause.UNREGISTERED, now)
         for index, owner_id, owner in event.refused:
-            self._components.peer_claims.refused(index, owner_id, owner, now)
-        self._ownership.registered(now)
-        if nodes != self._context.nodes or any(x.peer.is_unreachable for x in self._components.channels.all()):
-            self._components.supervisor.review_all()
-        if was_alone and self._context.nodes:  # earlier messages had no recipients
-            self._components.discovery.discover_peers(now)
+            components.peer_claims.refused(index, owner_id, owner, now)
+        self._ownership.own_granted(now)
+        components.settle(now)
+        components.claimer.ensure_supply(now)
+        if nodes != self._context.nodes or any(x.peer.is_unreachable for x in components.channels.all()):
+            components.supervisor.review_all()
+        if not nodes and self._context.nodes:  # earlier messages had no recipients
+            components.discovery.discover_peers(now)
             self._ownership.link_up(now)
 
     def _on_clock_stood_still(self, event: e.ClockStoodStill, now: float) -> None:
         self._context.authenticator.invalidate_clock_offsets()
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
-            self._components.supervisor.on_clock_stop(event.seconds, now)
-            self._components.authority.on_clock_stop(event.seconds, now)
-            self._ownership.on_clock_stop(event.seconds, now)
+            self._components.absences.on_absence(Cause.CLOCK_STOP, now, event.seconds)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up(event.link)
         self._advertise_links(now)
-        self._components.claimer.ensure_supply(now)
-        self._components.served_links.ensure_supply(now)
+        self._components.ensure_supply(now)
 
     def _on_client_link_down(self, event: e.ClientLinkDown, now: float) -> None:
         self._components.served_links.down(event.name)
@@ -337,12 +300,11 @@ class Node:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
             self._components.discovery.advertise(now)
-        self._components.claimer.ensure_supply(now)
-        self._components.served_links.ensure_supply(now)
+        self._components.ensure_supply(now)
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:
         peer = self._peers.get(event.destination)
-        if peer is not None and peer.can(CAN_TELL) and self._context.link_up:
+        if peer is not None and reads_memos(peer) and self._context.link_up:
             self._context.send_extension(peer.address, Memo(event.data))
 
     def _on_reset_statistics(self, event: e.ResetStatistics, now: float) -> None:
@@ -447,7 +409,7 @@ class Node:
             "ddhcp.blocks.claiming": counts[BlockState.CLAIMING],
             "ddhcp.blocks.ours": counts[BlockState.OURS],
             "ddhcp.blocks.orphan": counts[BlockState.ORPHAN],
-            "ddhcp.blocks.held": len(components.holds),
+            "ddhcp.blocks.held": len(components.own_blocks.holds),
             "ddhcp.leases.free": self._leases.free_count,
             "ddhcp.peers": len(self._peers),
             "dhcp.declined": self._leases.declined_count,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from .authority.authority import Authority
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
 from .bindings.expiry_agreement import ExpiryAgreement
@@ -42,6 +43,7 @@ from .clients.served_links import ServedLinks
 from .clients.server import Server
 from .clients.subnets.client_policy import PolicyResolver
 from .config import NodeConfig
+from .failover.absences import Absences
 from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
@@ -59,22 +61,18 @@ from .membership.ring_placement import Placement
 from .membership.startup_learning import Learning
 from .membership.strangers import Strangers
 from .membership.subnet_exchange import SubnetExchange
-from .ownership.allocation_holds import AllocationHolds
 from .ownership.block_claiming import BlockClaimer
-from .ownership.block_selection import BlockSelector
 from .ownership.claim_announcements import Announcer
 from .ownership.claim_arbitration import ClaimArbitration
 from .ownership.claim_consent import ClaimConsent
-from .ownership.claim_requests import ClaimRequests
-from .ownership.etcd_claims import Registry
-from .ownership.grant_authority import Authority
+from .ownership.claims import Claims
+from .ownership.etcd_claims import EtcdClaims
+from .ownership.multicast_claims import MulticastClaims
 from .ownership.orphaned_blocks import Orphans
 from .ownership.own_blocks import OwnBlocks
 from .ownership.ownership import Ownership
 from .ownership.peer_claims import PeerClaims
 from .ownership.relayed_claims import RelayedClaims
-from .ownership.spare_addresses import SpareAddresses
-from .ownership.unreachable_owners import UnreachableOwners
 from .replication.data_loss import DataLoss
 from .replication.lease_sync import Channels
 from .replication.replica_selection import ReplicaSelector
@@ -98,6 +96,7 @@ from .state.internal_events import (
     ScopesRenumbered,
     UnknownLeasesExpired,
 )
+from .state.timers import Schedule, Step
 
 
 class Components(State):
@@ -122,54 +121,29 @@ class Components(State):
 
         # ownership: block claims
         arbitration = self.arbitration = ClaimArbitration(self, discovery, placement, persisted_claims)
-        registry = self.registry = Registry(self)
-        announcer = Announcer(self, discovery, registry)
-        supply = SpareAddresses(self)
-        block_selector = BlockSelector(self, placement, arbitration)
-        claimer = self.claimer = BlockClaimer(self, learning, block_selector, arbitration, supply, registry)
-        holds = self.holds = AllocationHolds(self, discovery, persisted_claims, arbitration, announcer)
-        unreachable = UnreachableOwners(self)
-        orphans = self.orphans = Orphans(self, placement, unreachable, claimer, holds)
-        relayed = RelayedClaims(self, arbitration, unreachable)
-        own_blocks = self.own_blocks = OwnBlocks(
-            self, persisted_claims, block_selector, announcer, supply, claimer, holds, orphans
-        )
+        claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
+        self.claims = claims
+        announcer = self.announcer = Announcer(self, discovery, claims)
+        claimer = self.claimer = BlockClaimer(self, learning, placement, arbitration, claims)
+        orphans = self.orphans = Orphans(self, placement, claimer)
+        relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
+        own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
         peer_claims = self.peer_claims = PeerClaims(
-            self,
-            activity,
-            sync,
-            persisted_claims,
-            arbitration,
-            announcer,
-            unreachable,
-            claimer,
-            holds,
-            orphans,
-            own_blocks,
-            relayed,
+            self, activity, sync, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
         )
-        self.claim_requests = ClaimRequests(self, learning, sync, announcer, relayed)
-        self.consents = ClaimConsent(self, arbitration, claimer, holds, relayed, peer_claims)
+        self.consents = ClaimConsent(self, arbitration, claimer, own_blocks, relayed, peer_claims)
         ownership = self.ownership = Ownership(
-            self,
-            learning,
-            sync,
-            persisted_claims,
-            arbitration,
-            announcer,
-            claimer,
-            holds,
-            orphans,
-            own_blocks,
-            registry,
+            self, learning, sync, arbitration, announcer, claimer, orphans, own_blocks
         )
-        authority = self.authority = Authority(self, learning, announcer, holds, registry)
 
         # replication: replica selection and the exchange of lease records
         encoder = Encoder(self)
         data_loss = self.data_loss = DataLoss(self)
         channels = self.channels = Channels(self, detector, encoder, data_loss)
         selector = ReplicaSelector(self, placement, detector, channels)
+
+        # authority: what this node may do in each block
+        authority = self.authority = Authority(self, learning, claims, announcer)
 
         # bindings: all changes of lease records
         publisher = Publisher(self, channels, data_loss)
@@ -183,10 +157,13 @@ class Components(State):
         self.restorer = Restorer(self, own_blocks, publisher)
 
         # failover: takeover and address balancing
-        claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, registry, channels)
+        claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
         takeover = AddressTakeover(self, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
-        self.supervisor = Supervisor(self, holds, channels, agreement, selector, claim_takeover, takeover, balancer)
+        self.supervisor = Supervisor(
+            self, own_blocks, channels, authority, agreement, selector, claim_takeover, takeover, balancer
+        )
+        self.absences = Absences(self, ownership, channels, self.supervisor)
 
         # who may have an address; its conflict probes run on the client links
         policies = self.policies = PolicyResolver(self)
@@ -243,6 +220,28 @@ class Components(State):
             self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies
         )
 
+        # All timed work, in the order in which it runs. A stopping node only completes its replication.
+        context = self.context
+        while_linked = Schedule(
+            lambda: context.link_up, orphans, claimer, Step(ownership.own_granted), claims, sync, announcer,
+            Step(ownership.refresh),
+        )  # fmt: skip
+        while_running = Schedule(
+            lambda: not context.stopping, ack_gate, detector, balancer, discovery, self.subnet_exchange, self.usage,
+            self.strangers,
+            directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
+            termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
+            while_linked, self.peer_log, Step(self.settle), Step(self.ensure_supply),
+        )  # fmt: skip
+        self.schedule = Schedule(
+            lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels
+        )
+
+    def ensure_supply(self, now: float) -> None:
+        """Claim blocks for the directly attached clients if few addresses are free. Blocks count once reviewed."""
+        self.claimer.ensure_supply(now)
+        self.served_links.ensure_supply(now)
+
     def settle(self, now: float) -> None:
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
@@ -258,7 +257,7 @@ class Components(State):
         context = self.context
         while context.internal_events:
             batch, context.internal_events = context.internal_events, []
-            are_addresses_free = False
+            are_addresses_free, settled = False, list[int]()
             for event in batch:
                 if isinstance(event, AddressesFree):
                     are_addresses_free = True
@@ -271,13 +270,17 @@ class Components(State):
                 elif isinstance(event, OtherServerChosen):
                     self.strangers.on_selection(event, now)
                 elif isinstance(event, BlockSettled):
-                    self.server.block_settled(event.index, now)
+                    settled.append(event.index)
                 elif isinstance(event, UnknownLeasesExpired):
                     self.termination.require_probes(event.index)
                 elif isinstance(event, ScopesRenumbered):
                     self._on_scopes_renumbered(now)
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
+            if self.table.changed:  # a block that was just claimed must be open before its clients resume
+                self.supervisor.review_queued(now)
+            for index in settled:
+                self.server.block_settled(index, now)
             if are_addresses_free:
                 self.wishes.resume(now)
                 self.offers.serve_waiting(now)

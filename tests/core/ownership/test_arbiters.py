@@ -11,8 +11,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import CAPABILITIES
-from ddhcp.core.ownership.block_claiming import CONSENT_WITHIN_S
-from ddhcp.core.ownership.claim_arbitration import SILENT_S
+from ddhcp.core.ownership.claim_arbitration import CONSENT_WITHIN_S, SILENT_S
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_KEEP, Extension, Hearsay, Hello, SwarmCodec, read_extension
@@ -129,7 +128,7 @@ def test_blocks_of_a_silent_arbiter_are_skipped_temporarily(waiting):
     swarm.stopped.add(found[0])
     silent = swarm.addresses[found[0]]
     inquire(swarm, 0, index)
-    choice, since = swarm.nodes[0]._components.own_blocks._selector, swarm.now
+    choice, since = swarm.nodes[0]._components.claimer, swarm.now
     swarm.run_for(CONSENT_WITHIN_S + 1)
     assert index not in swarm.nodes[0]._components.table.claiming
     chosen = choice.choose(POOL.block_count, swarm.now)
@@ -241,7 +240,7 @@ def test_a_former_owner_consents_to_an_adoption_without_being_an_arbiter():
 def test_an_arbiter_does_not_select_a_block_it_consented_to():
     arbiter = Arbiter()
     arbiter.index = next(i for i in range(64) if arbiters(arbiter.node, i, arbiter.now)[0] == address_of(0))
-    choice = arbiter.node._components.own_blocks._selector
+    choice = arbiter.node._components.claimer
     assert arbiter.index in choice.choose(64, arbiter.now)
     assert arbiter.consents_to(1)
     arbiter.now += 60

@@ -8,7 +8,7 @@ import pytest
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.ownership.block_selection import MAX_CANDIDATES
+from ddhcp.core.ownership.block_claiming import MAX_CANDIDATES
 from ddhcp.core.policy import Network, Policy, Subnet
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockEvent
@@ -35,7 +35,7 @@ class Chooser:
         parts = Components(NodeConfig(pool, **config), random.Random(number))
         parts.context.node_id, parts.context.address = node_id_of(number), address_of(number)
         self.table, self.peers, self.arbiters = parts.table, parts.peers, parts.arbitration
-        self.choice = parts.own_blocks._selector
+        self.choice = parts.claimer
         for other in range(count):
             if other != number:
                 peer = self.peers.note_message(address_of(other), node_id_of(other), 0.0)

@@ -70,7 +70,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
         if index not in self.blocks:
             self.table.add_block(index, SELF)
             self.table.set_own(index, True)
-            self.table.allow_allocation(index, True)
+            self.table.set_open(index, True)
         self.blocks.setdefault(index, True)
 
     @rule(index=BLOCKS)
@@ -88,10 +88,10 @@ class LeaseTableMachine(RuleBasedStateMachine):
     def suspend_and_resume(self, data: st.DataObject) -> None:
         index = data.draw(st.sampled_from(sorted(self.blocks)))
         if data.draw(st.booleans()):
-            self.table.suspend_block(index)
+            self.table.set_open(index, False)
             self.blocks[index] = False
         else:
-            self.table.resume_block(index)
+            self.table.set_open(index, True)
             self.blocks[index] = True
 
     @rule(address=ADDRESSES, allocator=st.sampled_from((SELF, b"peer")))

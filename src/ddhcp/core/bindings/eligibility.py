@@ -9,9 +9,9 @@ import enum
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from ..compat.roaming import applies_policy
+from ..authority.authority import Authority
+from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
-from ..ownership.grant_authority import Authority
 from ..policy import Probe, Reservation
 from ..safeguards import Safeguard
 from ..state.component import Component, State
@@ -179,9 +179,11 @@ class Eligibility(Component):
         if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
             return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
         # A node that was no replica may have leased the address, before this one took over the block.
-        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.is_renewable(address)
+        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.is_renewable(address, now)
         if not may_be_leased:
             if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
+                return Refusal.NOT_AVAILABLE
+            if is_reserved and self._authority.state(self._context.pool.index_of(address), now).is_held:
                 return Refusal.NOT_AVAILABLE
             if occasion is not OFFER and not is_reserved and self._has_other_lease(client, address):
                 return Refusal.NOT_AVAILABLE
@@ -238,7 +240,7 @@ class Eligibility(Component):
         return any(
             not peer.is_unreachable
             and not peer.has_left
-            and (peer.served is None or (peer.serves(address) and (peer.plan_differs or is_unknown_here)))
+            and (peer.served is None or (peer.serves(address) and (plan_differs(peer) or is_unknown_here)))
             for peer in self._peers.partners.values()
         )
 

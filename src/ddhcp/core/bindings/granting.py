@@ -6,9 +6,10 @@ import math
 from typing import Final
 
 from ...dhcp import Message
+from ..authority.authority import Authority
 from ..effects import ProlongLease
+from ..errors import require
 from ..membership.address_usage import AddressUsage
-from ..ownership.grant_authority import Authority
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
 from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
@@ -89,6 +90,7 @@ class Granting(Component):
             return 0
         if holder is not None and holder.chaddr != chaddr:  # another interface of the same host
             self._publisher.report_end(holder)
+        require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
         was_unbound = leases.binding(address) is None
         lease = leases.bind(address, key, chaddr, LEASED, now + granted_s)
         if was_unbound:

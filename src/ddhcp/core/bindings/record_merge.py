@@ -147,7 +147,7 @@ class RecordMerger(Component):
             self._leases.withdraw_offer(offer)  # the client has accepted the sender's offer
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         # The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
-        lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and not was_running
+        lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and state is not LEASED
         lease.is_pending = False
         if same is None:
             lease.since, lease.place = now - record.age_s if record.age_s else None, sender

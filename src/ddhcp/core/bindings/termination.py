@@ -9,8 +9,8 @@ import logging
 from collections import OrderedDict
 from typing import Final
 
+from ..authority.authority import Authority
 from ..formatting import mac_text
-from ..ownership.grant_authority import Authority
 from ..pool import dotted
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State

@@ -230,6 +230,10 @@ class Server(Component):
         self._admission.configure()
         self._replies.configure()
 
+    def deadline(self) -> float:
+        """Return when the next load balancing delay is over, infinity if there is none."""
+        return self._admission.deadline()
+
     def run(self, now: float) -> None:
         """Answer the DISCOVERs whose load balancing delay is over."""
         for exchange in self._admission.take_deferred(now):

@@ -74,8 +74,7 @@ class PeerDispatcher(Component):
             context.count("swarm.drop.stale")
             return
         peer = self._components.activity.on_message(source, node_id, home, now - waited_s)
-        if context.config.has_registry and source not in context.nodes:
-            context.nodes |= {source}  # it joined after the last registry query
+        self._components.claims.on_peer_seen(source)
         if peer.is_unreachable:
             self._components.channels.on_peer_seen(peer, now)
         accepted = self._unauthenticated.filter_message(message, peer)
@@ -93,7 +92,7 @@ class PeerDispatcher(Component):
             if message.indices:
                 self._components.peer_claims.on_inquire(peer, message.indices, now)
             else:
-                self._components.claim_requests.answer(peer, now)
+                self._components.relayed.answer(peer, now)
         elif isinstance(message, LeaseMessage):
             self._components.renewals.on_message(message, peer, now)
             self._components.discovery.identify(peer, now)  # a peer without blocks sends no claims

@@ -1,6 +1,6 @@
 """Translate the messages of nodes that have another home prefix (``-N``) but the same address block size.
 
-Block indices are relative to the prefix in the message header. A node with ``CAN_SUBNETS`` is a full peer once its
+Block indices are relative to the prefix in the message header. A node since version 0.3 is a full peer once its
 indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of
 each other's blocks while ``network`` is changed node by node.
 """
@@ -12,7 +12,6 @@ from dataclasses import replace
 from typing import Final
 
 from ...swarm import (
-    CAN_SUBNETS,
     Claim,
     DecodeError,
     Extension,
@@ -25,6 +24,7 @@ from ...swarm import (
     read_extension,
 )
 from ...swarm.constants import HELLO
+from ..compat.capabilities import announces_subnets, has_subnets
 from ..identity.peer import MAX_PEERS, Peer
 from ..pool import Pool, PoolError
 from ..state.component import Component
@@ -43,7 +43,7 @@ class PoolMigration(Component):
         self._peer_log = components.peer_log
         self._discovery = components.discovery
         self._activity = components.activity
-        self._claim_requests = components.claim_requests
+        self._relayed = components.relayed
         self._peer_claims = components.peer_claims
         self._unauthenticated = unauthenticated
         self._foreign_peers: OrderedDict[bytes, Peer] = OrderedDict()
@@ -72,9 +72,9 @@ class PoolMigration(Component):
     def _is_full_peer(self, message: Message, source: bytes) -> bool:
         if isinstance(message, Extension) and message.command == HELLO:
             hello = read_extension(message)
-            return isinstance(hello, Hello) and bool(hello.capabilities & CAN_SUBNETS)
+            return isinstance(hello, Hello) and announces_subnets(hello)
         peer = self._peers.get(source)
-        return peer is not None and peer.can(CAN_SUBNETS)
+        return peer is not None and has_subnets(peer)
 
     def _on_foreign_peer(self, message: Message, source: bytes, node_id: bytes, now: float) -> None:
         pool = self._context.pool
@@ -92,7 +92,7 @@ class PoolMigration(Component):
             if indices:
                 self._peer_claims.on_inquire(peer, indices, now)
             elif not message.indices:
-                self._claim_requests.answer(peer, now)
+                self._relayed.answer(peer, now)
 
 
 def _rebase(index: int, theirs: Pool, ours: Pool) -> int:

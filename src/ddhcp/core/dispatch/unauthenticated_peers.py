@@ -20,7 +20,7 @@ from ...swarm import (
     is_sealed,
 )
 from ...swarm.sync import Sync
-from ..compat.older_versions import STORES_REPLICAS
+from ..compat.capabilities import without_replication
 from ..identity.peer import Peer
 from ..state.blocks import BlockState
 from ..state.component import Component
@@ -70,8 +70,7 @@ class UnauthenticatedPeers(Component):
             return replace(message, claims=tuple(valid))
         if isinstance(message, Hello):
             # It must not become a replica, or have addresses excluded from allocation.
-            can = message.capabilities & ~STORES_REPLICAS
-            return replace(message, capabilities=can, served=())
+            return replace(without_replication(message), served=())
         is_about_protected = (
             isinstance(message, (Found, Surrender))
             and message.address in pool

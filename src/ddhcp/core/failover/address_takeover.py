@@ -49,12 +49,11 @@ class AddressTakeover(Component):
         self._replica_sets.cover(replicas)
         return math.inf
 
-    def allocates_from(self, replicas: ReplicaSet, node: bytes = SELF) -> float:
-        """Return from when a replica set member may allocate its free addresses; infinity while it lacks records."""
+    def allocates_from(self, replicas: ReplicaSet, node: bytes) -> float:
+        """Return from when another member may allocate its free addresses; infinity while it lacks records."""
         if not replicas.has_active(node) or replicas.syncing_since is not None:
             return math.inf
-        lost_at = replicas.members[node].lost_at
-        return -math.inf if lost_at is None else lost_at + self._times.lead_s(replicas.index)
+        return self._times.recovered_at(replicas, node)
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
         """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""

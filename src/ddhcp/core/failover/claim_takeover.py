@@ -9,7 +9,6 @@ from typing import Final
 from ..effects import ForgetBlock
 from ..ownership.block_claiming import BlockClaimer
 from ..ownership.claim_announcements import Announcer
-from ..ownership.etcd_claims import RETRY_S, Registry
 from ..ownership.own_blocks import OwnBlocks
 from ..replication.lease_sync import Channels
 from ..safeguards import Safeguard
@@ -20,6 +19,7 @@ from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 
 RESCAN_S: Final = 15.0
+TRANSFER_POLL_S: Final = 0.75  # while etcd is asked to transfer a block
 QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
 
 
@@ -27,14 +27,13 @@ class ClaimTakeover(Component):
     """Takes an address block's claim over when this node is the first reachable replica, and drops abandoned blocks."""
 
     def __init__(
-        self, state: State, announcer: Announcer, claimer: BlockClaimer, own_blocks: OwnBlocks, registry: Registry,
+        self, state: State, announcer: Announcer, claimer: BlockClaimer, own_blocks: OwnBlocks,
         channels: Channels,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._announcer = announcer
         self._claimer = claimer
         self._own_blocks = own_blocks
-        self._registry = registry
         self._channels = channels
         self._unannounced: list[Block] = []
 
@@ -98,9 +97,8 @@ class ClaimTakeover(Component):
         is_contested = former is not None and not former.has_left and not block.is_relayed
         if is_contested and now < quiet_at:
             return quiet_at
-        if not self._registry.is_registered(block.index, now):
-            self._registry.request_transfer(block.index, block.owner_address, now)
-            return now + RETRY_S / 4
+        if not self._claimer.claims.may_take_over(block, now):
+            return now + TRANSFER_POLL_S
         self._log(block, now, has_failed=former is not None and former.is_unreachable and not former.has_left)
         self._own_blocks.take_over(block.index, now)
         self._unannounced.append(block)

@@ -7,9 +7,11 @@ import math
 from itertools import islice
 from typing import Final
 
+from ..authority import states
+from ..authority.authority import Authority
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
-from ..ownership.allocation_holds import AllocationHolds
+from ..ownership.own_blocks import OwnBlocks
 from ..replication.lease_sync import Channels
 from ..replication.replica_selection import ReplicaSelector
 from ..state.blocks import BlockState
@@ -25,18 +27,19 @@ REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
 COMPARE_EVERY_S: Final = 3600.0
 STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
-PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 
 
 class Supervisor(Component):
     """Runs the failover rules. Each depends on the present state alone, so a review can be repeated at any time."""
 
     def __init__(
-        self, state: State, holds: AllocationHolds, channels: Channels, agreement: ExpiryAgreement,
+        self, state: State, own_blocks: OwnBlocks, channels: Channels, authority: Authority,
+        agreement: ExpiryAgreement,
         selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover, balancer: AddressBalancer,
     ) -> None:  # fmt: skip
         super().__init__(state)
-        self._holds = holds
+        self._own_blocks = own_blocks
+        self._authority = authority
         self._channels = channels
         self._agreement = agreement
         self._selector = selector
@@ -66,38 +69,6 @@ class Supervisor(Component):
         """Schedule a failover review of all replica sets, and a rebalancing of all free addresses."""
         self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
         self._balancer.reset()
-
-    def resynchronise(self, now: float) -> None:
-        """Compare all lease records with the replicas before allocating again, after a restart or disconnection."""
-        self._channels.reconnect(now)
-        for replicas in self._replica_sets.all():
-            self._replica_sets.resynchronise(replicas, now)
-        self.review_all()
-
-    def fence(self, now: float) -> None:
-        """Stop serving replicated blocks after this node's etcd registration lapsed: a replica may have taken over."""
-        for replicas in self._replica_sets.all():
-            for node in [x for x in replicas.members if x in self._context.nodes and not replicas.has_live(x)]:
-                self._replica_sets.join(replicas, node)
-            self._replica_sets.fence(replicas)
-        self.resynchronise(now)
-
-    def on_clock_stop(self, seconds: float, now: float) -> None:
-        """Resynchronise after a suspend. A mesh node that may have been declared down meanwhile is also fenced.
-
-        A partner is not: after a mere step of its clock, it may be its clients' only server.
-        """
-        if seconds > self._context.claim_lifetime_s and not self._context.has_partner:
-            for replicas in self._replica_sets.all():
-                if not all(peer.has_left for peer in replicas.peers):
-                    self._replica_sets.fence(replicas)
-        self.resynchronise(now)
-
-    def catch_up(self, now: float) -> None:
-        """Resynchronise leases after a process pause, in which this node may have been declared down."""
-        if now > self._channels.deadline() + PAUSED_S:
-            self.resynchronise(now)
-            self._channels.run(now)
 
     # --- stopping ---------------------------------------------------------------------------------
 
@@ -144,6 +115,10 @@ class Supervisor(Component):
                 if not any(peer.is_unreachable for peer in replicas.peers):
                     sets.compare(replicas)
 
+    def is_due(self, index: int, now: float) -> bool:
+        """Return whether the time for a block's next review has come, and the node has yet to wake up."""
+        return self._review_at.at(index) <= now
+
     def review_queued(self, now: float) -> None:
         """Apply the failover rules to a bounded number of the queued address blocks."""
         sets = self._replica_sets
@@ -161,7 +136,7 @@ class Supervisor(Component):
         """Apply all failover rules to one address block. Returns when to review it again."""
         due = [self._selector.remove_down(replicas, now), self._replica_sets.finish_sync(replicas, now)]
         if self._replica_sets.settle_dispute(replicas):
-            self._holds.lift(replicas.index, now)
+            self._own_blocks.lift(replicas.index, now)
         abandoned_at = self._claim_takeover.abandoned_at(replicas, now)
         if abandoned_at <= now:
             self._claim_takeover.drop(replicas)
@@ -187,12 +162,12 @@ class Supervisor(Component):
         return replicas.is_represented_by(block.owner_address)
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
-        allowed_at = self._takeover.allocates_from(replicas) if self._is_announced(replicas) else math.inf
-        self._replica_sets.allow_allocation(replicas.index, allowed_at <= now)
-        if allowed_at > now:
-            return allowed_at
+        state = self._authority.review(replicas.index, now)
+        due = [self._authority.ends_at(replicas.index, now)]
+        if state is not states.NORMAL and not state.is_held:
+            return due[0]
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
-        due = [self._takeover.inherit(replicas, now)]
+        due.append(self._takeover.inherit(replicas, now))
         self._balancer.return_unneeded(replicas, now)
         due += (self._takeover.allocates_from(replicas, peer.address) for peer in replicas.peers)
         return min((at for at in due if at > now), default=math.inf)

@@ -8,7 +8,6 @@ from functools import lru_cache
 from ipaddress import IPv6Address
 
 from ...swarm import AddressOrder
-from ...swarm.constants import CAN_SUBNETS
 from ..address_set import AddressSet
 from ..pool import Pool
 
@@ -130,14 +129,6 @@ class Peer:
         """Return the log fields that identify this peer."""
         name: dict[str, object] = {"name": self.name} if self.name else {}
         return {"address": address_text(self.address), "node_id": self.node_id.hex(), **name}
-
-    @property
-    def plan_differs(self) -> bool:
-        """Whether the peer's subnets or reservations conflict with this node's."""
-        if self.can(CAN_SUBNETS):
-            return bool(self.differences)
-        ours, its_own = self.plans
-        return bool(its_own) and its_own != ours
 
     @property
     def is_down(self) -> bool:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from ...dhcp import constants as c
 from ..address_set import Span, merge_spans
 from ..clients.subnets.network_options import addresses_in
+from ..compat.capabilities import plan_differs
 from ..policy import Network
 from ..pool import Pool
 from ..state.component import Component
@@ -135,4 +136,4 @@ class SubnetInspection(Component):
         """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
         found = [(x, self._exchange.differences(x)) for x in self._peers if x.has_share and not x.has_left]
-        return {x.address: named or unnamed for x, named in found if named or x.plan_differs}
+        return {x.address: named or unnamed for x, named in found if named or plan_differs(x)}

@@ -9,10 +9,10 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator
 
-from ...swarm import CAN_TELL
+from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
-from ..ownership.block_claiming import INQUIRIES
+from ..ownership.multicast_claims import INQUIRIES
 from ..policy import LONGEST_GRANT_S
 from ..pool import Pool
 from ..records import StoredLease
@@ -54,11 +54,11 @@ class Inspection(Component):
         self._claimer = components.claimer
         self._peer_log = components.peer_log
         self._arbitration = components.arbitration
-        self._holds = components.holds
+        self._holds = components.own_blocks.holds
         self._authority = components.authority
         self._detector = components.detector
         self._channels = components.channels
-        self._registry = components.registry
+        self._claims = components.claims
 
     @property
     def address(self) -> bytes:
@@ -277,7 +277,7 @@ class Inspection(Component):
 
     def registry(self, now: float) -> RegistryView | None:
         """Return the status of the etcd registry, or None if none is configured."""
-        return self._registry.view(now) if self._registry.is_used else None
+        return self._claims.view(now)
 
     # --- peers ----------------------------------------------------------------------------------
 
@@ -322,10 +322,10 @@ class Inspection(Component):
                 refreshes_lost=peer.refreshes_lost,
                 software=peer.software,
                 is_trusted=self._context.authenticator.is_trusted(peer.address),
-                plan_differs=peer.plan_differs,
+                plan_differs=plan_differs(peer),
                 name=self.name_of(peer.address),
                 state=_state_of(peer, now),
-                reads_memos=peer.can(CAN_TELL),
+                reads_memos=reads_memos(peer),
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
         ]

@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...swarm import CAN_SUBNETS, USAGES_PER_MESSAGE, Subnets
+from ...swarm import USAGES_PER_MESSAGE, Subnets
+from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
 from ..state.claim_lifetime import signals_leases
@@ -106,7 +107,7 @@ class AddressUsage(Component):
 
     def _count_opaque(self) -> None:
         pool, claims = self._context.pool, self._table.claims_of
-        silent = {node for node in claims if (peer := self._peers.get(node)) is None or not peer.can(CAN_SUBNETS)}
+        silent = {node for node in claims if (peer := self._peers.get(node)) is None or not has_subnets(peer)}
         silent = {node for node in silent if not self._replica_sets.shared_with(node)}
         if self._plan.scope_count == 1:
             self._opaque[0] = sum(claims[node] for node in silent) * pool.block_size
@@ -165,7 +166,7 @@ class AddressUsage(Component):
         self._sent, self._sent_at, self._sent_version = counts, now, leases.usage_version
         if is_full:
             self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
-        if not any(peer.can(CAN_SUBNETS) for peer in self._peers):
+        if not any(has_subnets(peer) for peer in self._peers):
             return
         for start in range(0, len(usage), USAGES_PER_MESSAGE):
             total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + USAGES_PER_MESSAGE])

@@ -14,19 +14,11 @@ from dataclasses import replace
 from itertools import islice
 
 from ...swarm import (
-    CAN_CONSENT,
-    CAN_HEARSAY,
-    CAN_KEEP,
-    CAN_LOOKUP,
-    CAN_REDIRECT,
-    CAN_SUBNETS,
-    CAN_SURRENDER,
-    CAN_SYNC,
-    CAN_TELL,
     MAX_WANTED,
     VERSION,
     Hello,
 )
+from ..compat.capabilities import CAPABILITIES
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
 from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..state.component import Component, State
@@ -39,9 +31,6 @@ ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 BATCH_S = 1.0  # queries for peers seen within this time are batched
 MULTICAST_THRESHOLD = 3  # from this many requesters on, the reply is multicast
-CAPABILITIES = (
-    CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
-)
 
 
 class PeerDiscovery(Component):

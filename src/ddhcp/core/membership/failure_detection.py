@@ -11,7 +11,8 @@ import math
 from typing import Final
 
 from ...dhcp.constants import SERVER_PORT
-from ...swarm import CAN_SYNC, ServedLink
+from ...swarm import ServedLink
+from ..compat.capabilities import joins_replica_sets
 from ..effects import SendDhcp
 from ..events import ClientLink
 from ..identity.peer import Peer
@@ -52,7 +53,7 @@ class FailureDetector(Component):
 
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...], now: float) -> None:
         """Make a peer a failover partner if it serves the same clients."""
-        if not peer.can(CAN_SYNC):
+        if not joins_replica_sets(peer):
             self._set_partner(peer, 0)
             return
         if peer.address in self._served or len(self._served) < MAX_PARTNERS:
@@ -125,8 +126,8 @@ class FailureDetector(Component):
             return -math.inf
         if not peer.is_unreachable:
             return math.inf
-        if context.config.has_registry:
-            return -math.inf if context.has_node_list and peer.address not in context.nodes else math.inf
+        if context.has_node_list and peer.address not in context.nodes:
+            return -math.inf
         return max(peer.heard_at, peer.beacon_at, self._listening_since) + context.down_after_s(lease_s)
 
     def declare_down(self, peer: Peer, now: float, by: str) -> None:
@@ -179,7 +180,7 @@ class FailureDetector(Component):
                 self._served.pop(peer.address, None)
                 self._set_partner(peer, 0)
             elif now >= self.down_at(peer, context.longest_term_s):
-                self.declare_down(peer, now, "registry" if context.config.has_registry else "timer")
+                self.declare_down(peer, now, "registry" if context.has_node_list else "timer")
 
     def view(self, peer: Peer, name: str, now: float) -> ReplicaPeerView:
         """Return a peer's reachability for status displays."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ..compat.older_versions import STORES_REPLICAS
+from ..compat.capabilities import stores_replicas
 from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
 from ..state.peers import Peers
@@ -90,7 +90,7 @@ class Placement(Component):
 
         def may_keep(address: bytes) -> bool:
             peer = self._peers.get(address)
-            return peer is not None and peer.can(STORES_REPLICAS) and address != owner
+            return peer is not None and stores_replicas(peer) and address != owner
 
         return self.replica_candidates(index, count, may_keep, now)
 

@@ -12,8 +12,9 @@ import math
 from dataclasses import dataclass, field
 from typing import Final
 
-from ...swarm import CAN_SUBNETS, SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
+from ...swarm import SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
 from ..address_set import AddressSet
+from ..compat.capabilities import has_subnets
 from ..compat.older_versions import implied_subnets
 from ..identity.peer import Peer
 from ..state.address_plan import AddressPlan
@@ -64,7 +65,7 @@ class SubnetExchange(Component):
         context.ever_served = AddressSet([*context.ever_served.spans, *own.served.spans])
         has_grown = any(before.pool.gaps(first, last) for first, last in own.pool.spans)
         for peer in self._peers:
-            if peer.can(CAN_SUBNETS) and peer.subnets_digest:
+            if has_subnets(peer) and peer.subnets_digest:
                 if peer.confirmed is None and (has_grown or peer.partner_address or len(self._peers) <= FEW_PEERS):
                     self._peers.set_confirmed(peer, before.pool)
                 self._apply(peer, now)
@@ -72,10 +73,10 @@ class SubnetExchange(Component):
 
     def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
         """Update a peer's subnets from its HELLO message, and request its subnet list if that is unknown."""
-        if not peer.can(CAN_SUBNETS):
+        if not has_subnets(peer):
             peer.pool, peer.served = implied_subnets(message, self._context.pool)
             peer.subnets_digest, peer.differences = b"", ()
-        if not peer.can(CAN_SUBNETS) or peer.has_left:
+        if not has_subnets(peer) or peer.has_left:
             self._requests.pop(peer.address, None)
             self._peers.set_confirmed(peer, None)
         elif message.subnets:

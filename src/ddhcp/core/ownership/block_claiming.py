@@ -1,67 +1,70 @@
-"""Claim address blocks: obtain the arbiters' consent, then multicast three inquiries to which any node may object."""
+"""Decide when to claim free address blocks, and which.
+
+In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share;
+other never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped.
+"""
 
 from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Iterable
-from typing import Final
+import random
+from collections import OrderedDict
+from collections.abc import Iterable, Iterator
+from itertools import islice
 
-from ...swarm import MAX_INQUIRIES_PER_PACKET
-from ..identity.peer import Peer
+from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
+from ..state.limits import remember
 from ..state.timers import Timers
-from .block_selection import BlockSelector
-from .claim_arbitration import CONSENT_RETRY_S, CONSENT_WITHIN_S, ClaimArbitration
-from .etcd_claims import Registry
+from .claim_arbitration import ClaimArbitration
+from .claims import Claims
+from .multicast_claims import INQUIRIES, LAN_BURST_GAP_S, SOON_GAP_S, UNSPACED_GAP_S, URGENT_GAP_S
 from .spare_addresses import MAX_CLAIMING, SpareAddresses
 
-INQUIRIES: Final = 3  # any other node that owns or wants the block has three chances to object
-# Intervals between inquiries that are shorter than a third of the tentative timeout.
-SOON_GAP_S: Final = 0.5  # for a free block that is needed soon, at a node that has listened for a while
-URGENT_GAP_S: Final = 0.15  # for a block whose client waits; it retransmits after 2 s or more
-LAN_BURST_GAP_S: Final = 0.04  # for a free block during a burst, at a node without peers other than its partners
-UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
+CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
+MAX_CANDIDATES = 4096  # bounds a selection to milliseconds in the largest pool
+MAX_FORMER = 1024  # formerly owned blocks that are remembered
 
 
 class BlockClaimer(Component):
-    """Claims address blocks by sending consent requests and inquiries to peers.
+    """Begins the claims that keep each scope supplied with addresses; ``claims`` carries them out.
 
     ``supply`` is that of scope 0; those of subnets are created on demand.
     """
 
     def __init__(
-        self,
-        state: State,
-        learning: Learning,
-        block_selector: BlockSelector,
-        arbitration: ClaimArbitration,
-        supply: SpareAddresses,
-        registry: Registry,
+        self, state: State, learning: Learning, placement: Placement, arbitration: ClaimArbitration, claims: Claims
     ) -> None:
         super().__init__(state)
         self._learning = learning
-        self._selector = block_selector
+        self._placement = placement
         self._arbitration = arbitration
+        self.claims = claims
         self._state = state
         self._plan = self._leases.plan
-        self._supplies = {0: supply}
+        self.supply = SpareAddresses(state)
+        self._supplies = {0: self.supply}
         self._retries: Timers[int] = Timers()  # by scope
-        self._registry = registry
-        self._next_at = math.inf
+        self._former: OrderedDict[int, None] = OrderedDict()  # the most recent last
         self._not_before = -math.inf  # the link is not expected to work earlier
         self._expedited_at = -math.inf
         self._is_pool_full = False
 
     def deadline(self) -> float:
-        """Return when :meth:`run` must next advance block claims while the link works, infinity if never."""
-        retry_at = self._retries.next_at()
-        return retry_at if self._registry.is_used else min(self._next_at, retry_at)
+        """Return when to look for free blocks again, infinity if never."""
+        return self._retries.next_at()
 
-    # --- selection ----------------------------------------------------------------------------------
+    def run(self, now: float) -> None:
+        """Retry the claims for scopes that were short of blocks."""
+        while (scope := self._retries.pop(now)) is not None:
+            if scope < self._leases.plan.scope_count:
+                self.ensure_supply(now, scope)
+
+    # --- demand -------------------------------------------------------------------------------------
 
     def _may_claim(self) -> bool:
         return self._context.link_up and not self._context.stopping and not self._learning.is_running
@@ -92,7 +95,7 @@ class BlockClaimer(Component):
             return
         supply = self._supply_of(scope)
         if wanted := supply.missing_blocks(waiting, now):
-            chosen = self._selector.choose(wanted, now, scope)
+            chosen = self.choose(wanted, now, scope)
             supply.note_begun(len(chosen), wanted, waiting, now)
             self._claim_free(chosen, now)
             if scope:
@@ -113,7 +116,7 @@ class BlockClaimer(Component):
 
     def _supply_of(self, scope: int) -> SpareAddresses:
         if self._plan is not self._leases.plan:  # scopes may have been renumbered
-            self._plan, self._supplies = self._leases.plan, {0: self._supplies[0]}
+            self._plan, self._supplies = self._leases.plan, {0: self.supply}
         supply = self._supplies.get(scope)
         if supply is None:
             supply = self._supplies[scope] = SpareAddresses(self._state, scope)
@@ -137,6 +140,45 @@ class BlockClaimer(Component):
             default=math.inf,
         )
 
+    # --- selection --------------------------------------------------------------------------------
+
+    def note_former_block(self, index: int) -> None:
+        """Remember an address block that this node no longer owns."""
+        remember(self._former, index, None, MAX_FORMER)
+
+    def choose(self, wanted: int, now: float, scope: int = 0) -> list[int]:
+        """Return up to ``wanted`` FREE blocks of a scope, the best first."""
+        self._placement.refresh(now)
+        chosen: dict[int, None] = {}
+        for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
+            if len(chosen) == wanted:
+                break
+            is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
+            if is_free and index not in chosen and self._arbitration.may_choose(index, now):
+                chosen[index] = None
+        return list(chosen)
+
+    def _candidates(self, scope: int, count: int, now: float) -> Iterator[int]:
+        """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""
+        table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
+        blocks = self._leases.plan.blocks_of(scope)
+        if not self._context.has(Safeguard.BLOCK_CHOICE):  # as classic nodes do that start within one second
+            yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
+            return
+        yield from reversed(self._former)
+        share = [part for each in blocks for part in self._placement.between(each[0], each[-1])]
+        yield from filter(self._is_new, table.free.sample(rng, count, share))
+        drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
+        unused = [index for index in drawn if self._is_new(index)]
+        yield from (index for index in unused if self._placement.is_own_share(index, now))
+        yield from unused
+        yield from islice(table.freed, MAX_CANDIDATES)
+        yield from drawn
+
+    def _is_new(self, index: int) -> bool:
+        """Return whether an address block has no known former owner."""
+        return index not in self._table.freed
+
     # --- begin --------------------------------------------------------------------------------------
 
     def _claim_free(self, indices: list[int], now: float) -> None:
@@ -152,10 +194,7 @@ class BlockClaimer(Component):
         self._expedited_at = now
         for block in self._table.claiming.values():
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
-                block.inquiry_gap_s = gap_s
-                if block.claim_count:
-                    block.next_inquiry_at = min(block.next_inquiry_at, now + gap_s)
-                    self._next_at = min(self._next_at, block.next_inquiry_at)
+                self.claims.expedite(block, gap_s, now)
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:
         """Schedule the inquiries for new block claims, at most ``gap_s`` apart."""
@@ -168,89 +207,11 @@ class BlockClaimer(Component):
             self._begin(block, now)
 
     def _begin(self, block: Block, now: float) -> None:
-        block.claim_count = 0
-        block.consents = frozenset()
-        block.next_inquiry_at = block.claimed_since = max(now, self._not_before)
-        self._next_at = min(self._next_at, block.next_inquiry_at)
-        self._registry.request_soon(now)
+        block.restart_claim(max(now, self._not_before))
+        self.claims.begin(block, now)
 
     def restart(self, now: float) -> None:
         """Restart all pending block claims at ``now``, because inquiries or objections may have been lost."""
         self._not_before = now
         for block in self._table.claiming.values():
             self._begin(block, now)
-
-    # --- progress -----------------------------------------------------------------------------------
-
-    def on_consent(self, block: Block, peer: Peer, now: float) -> None:
-        """Record an arbiter's consent to a block claim, and start the inquiries once all have consented."""
-        block.consents |= {peer.address}
-        if not block.claim_count and self._arbitration.have_consented(block, now):
-            block.next_inquiry_at = self._next_at = now
-
-    def run(self, now: float) -> list[Block]:
-        """Send the due inquiries and consent requests. Returns the blocks whose claim is complete."""
-        while (scope := self._retries.pop(now)) is not None:
-            if scope < self._leases.plan.scope_count:
-                self.ensure_supply(now, scope)
-        claiming = self._table.claiming.values()
-        if self._registry.is_used:  # the registry alone decides
-            return [x for x in claiming if x.next_inquiry_at <= now and self._registry.is_registered(x.index, now)]
-        if now < self._next_at:
-            return []
-        lacking: list[Block] = []
-        inquired: list[Block] = []
-        owned: list[Block] = []
-        for block in claiming:
-            if self._was_paused(block, now):
-                self._begin(block, now)  # objections may wait unread
-            if block.next_inquiry_at > now:
-                continue
-            if not self._arbitration.have_consented(block, now):
-                lacking.append(block)
-            elif block.claim_count < INQUIRIES:
-                inquired.append(block)
-            else:
-                owned.append(block)
-        self._request_consent(lacking, now)
-        self._inquire(inquired, now)
-        self._next_at = min((x.next_inquiry_at for x in claiming if x.next_inquiry_at > now), default=math.inf)
-        return owned
-
-    def _was_paused(self, block: Block, now: float) -> bool:
-        is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
-        is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
-        return is_spaced and block.claim_count > 0 and is_late
-
-    def _request_consent(self, blocks: list[Block], now: float) -> None:
-        """Request missing consents to block claims, and abandon overdue claims unless the block was this node's.
-
-        Such forfeited blocks have clients.
-        """
-        pending: list[Block] = []
-        for block in blocks:
-            is_late = now - block.claimed_since >= CONSENT_WITHIN_S
-            if is_late and not block.is_forfeited:
-                self._arbitration.note_refused(block, now)
-                self._context.count("swarm.claims_doubted")
-                self._table.apply(block.index, BlockEvent.WE_RELEASE)
-                continue
-            block.next_inquiry_at = now + (self._context.config.tentative_timeout_s if is_late else CONSENT_RETRY_S)
-            pending.append(block)
-        self._arbitration.request_consent(pending, now)
-        if len(pending) < len(blocks):
-            self._supplies[0].note_failed_claim(now)
-
-    def _inquire(self, blocks: list[Block], now: float) -> None:
-        """Multicast the next INQUIRE for these pending block claims, in as many packets as needed."""
-        for block in blocks:
-            block.claim_count += 1
-            block.next_inquiry_at = now + block.inquiry_gap_s
-            if not block.was_free:
-                self._arbitration.query_former_owner(block)
-        context = self._context
-        for is_home in (True, False):
-            indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]
-            for start in range(0, len(indices), MAX_INQUIRIES_PER_PACKET):
-                data = context.codec.inquire(indices[start : start + MAX_INQUIRIES_PER_PACKET])
-                context.multicast(data, "inquire", for_ddhcp=not is_home)

@@ -10,7 +10,8 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from ...swarm import CAN_HEARSAY, HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
+from ...swarm import HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
+from ..compat.capabilities import reads_relayed_claims
 from ..compat.classic import classic_refresh_s
 from ..effects import SaveBlock
 from ..identity.peer import Peer
@@ -33,7 +34,7 @@ from ..state.claim_lifetime import (  # fmt: skip
 from ..state.component import Component, State
 from ..state.context import Context
 from ..state.limits import RateLimiter
-from .etcd_claims import Registry
+from .claims import Claims
 
 SOON_S = 1.0  # delay before announcing that a block has its first lease
 REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
@@ -63,7 +64,7 @@ class _Extension(NamedTuple):
 def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
     """Unicast block claims to one peer in HEARSAY messages, if it supports them."""
     valid = [claim for claim in claims if claim.closed_s > 0]
-    if peer.can(CAN_HEARSAY) and not context.stopping:
+    if reads_relayed_claims(peer) and not context.stopping:
         for start in range(0, len(valid), CLAIMS_PER_MESSAGE):
             context.send_extension(peer.address, Hearsay(tuple(valid[start : start + CLAIMS_PER_MESSAGE])))
 
@@ -71,10 +72,10 @@ def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> N
 class Announcer(Component):
     """Sends and refreshes this node's block claims. ``refresh_at``: when the next full announcement is due."""
 
-    def __init__(self, state: State, discovery: PeerDiscovery, registry: Registry) -> None:
+    def __init__(self, state: State, discovery: PeerDiscovery, claims: Claims) -> None:
         super().__init__(state)
         self._discovery = discovery
-        self._registry = registry
+        self._claims = claims
         self._answers = RateLimiter(ANSWERS_PER_S, ANSWER_BURST)
         self.refresh_at = math.inf
         self._refreshed_at = -math.inf
@@ -84,6 +85,10 @@ class Announcer(Component):
         self._last_sent_at = -math.inf
         self._leasing: Block | None = None  # the block that is about to get a lease
         self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
+
+    def deadline(self) -> float:
+        """Return when the next full announcement is due, which ``Ownership.refresh`` sends."""
+        return self.refresh_at
 
     # --- claim lifetimes --------------------------------------------------------------------------
 
@@ -106,7 +111,7 @@ class Announcer(Component):
         if not self._context.has(PROMISE):
             return lease_s
         # A claim cannot outlast its registry entry.
-        last_at = now + min(lease_s + CLAIM_MARGIN_S, self._registry.left_s(block.index, now) - 1)
+        last_at = now + min(lease_s + CLAIM_MARGIN_S, self._claims.left_s(block.index, now) - 1)
         if block.expires_at < last_at and self._can_send(now):
             self._leasing = block
             self.announce([block], now)
@@ -120,7 +125,7 @@ class Announcer(Component):
 
     def _announced_s(self, block: Block, now: float) -> int:
         """Return an address block's claim lifetime, capped by its etcd registry entry; 0 while that is unconfirmed."""
-        wanted_s, left_s = self.timeout_s(block), self._registry.left_s(block.index, now)
+        wanted_s, left_s = self.timeout_s(block), self._claims.left_s(block.index, now)
         return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even lifetime signals leases
 
     def margin_s(self, block: Block, now: float) -> float:

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
-from ...swarm import CAN_CONSENT, CAN_KEEP
+from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
@@ -86,7 +86,7 @@ class ClaimArbitration(Component):
             peer = self._peers.get(address)
             # Version 0.1 does not relay claims reliably.
             is_live_peer = (
-                peer is not None and peer is not requester and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
+                peer is not None and peer is not requester and uses_arbiters(peer) and Peers.is_alive(peer, now)
             )
             return address == self._context.address or (is_live_peer and self._may_arbitrate(address, index, now))
 
@@ -122,12 +122,12 @@ class ClaimArbitration(Component):
     def _silent_since_pause(self, now: float) -> list[Peer]:
         """Return the peers that have announced no claims since this node resumed from a long pause."""
         context = self._context
-        if now >= context.bypassed_until:
+        if now >= context.absence.bypassed_until:
             return []
-        since = context.clock_resumed_at
+        since = context.absence.clock_resumed_at
         silent = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not silent:
-            context.bypassed_until = -math.inf
+            context.absence.bypassed_until = -math.inf
         return [peer for peer in silent if not self._is_dead_partner(peer, now)]
 
     def _is_dead_partner(self, peer: Peer, now: float) -> bool:
@@ -164,15 +164,19 @@ class ClaimArbitration(Component):
             self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):
                 # Version 0.1 confirms ownership only while the claim is announced.
-                are_owned = block.is_forfeited and peer.can(CAN_KEEP)
+                are_owned = block.is_forfeited and uses_arbiters(peer)
                 required.setdefault((peer.address, are_owned), []).append(block.index)
         for (address, are_owned), indices in islice(required.items(), MAX_PROBED):
             self._discovery.probe(address, tuple(indices[:MAX_BLOCKS_PER_HELLO]), are_owned=are_owned)
 
+    def request_confirmation(self, peer: Peer, blocks: list[Block]) -> None:
+        """Request a peer's consent to the adoption of blocks that this node owns already."""
+        self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)
+
     def query_former_owner(self, block: Block) -> None:
         """Unicast a consent request to an address block's former owner, in case only its multicasts are lost."""
         owner = self._peers.get(block.owner_address) if self._requires_consent else None
-        if owner is not None and owner.can(CAN_CONSENT):
+        if owner is not None and gives_consent(owner):
             self._discovery.probe(owner.address, (block.index,))
 
     def note_refused(self, block: Block, now: float) -> None:
@@ -207,7 +211,7 @@ class ClaimArbitration(Component):
             return True
         if self._silent_since_pause(now):
             return False
-        if peer.can(CAN_KEEP) and self._context.address not in self._arbiters_of(index, now):
+        if uses_arbiters(peer) and self._context.address not in self._arbiters_of(index, now):
             return was_owner  # this node is not an arbiter of the block
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)

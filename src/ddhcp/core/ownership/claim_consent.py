@@ -9,9 +9,9 @@ from ...swarm import Hello
 from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
-from .allocation_holds import AllocationHolds
 from .block_claiming import BlockClaimer
 from .claim_arbitration import ClaimArbitration
+from .own_blocks import OwnBlocks
 from .peer_claims import PeerClaims
 from .relayed_claims import RelayedClaims
 
@@ -24,14 +24,14 @@ class ClaimConsent(Component):
         state: State,
         arbitration: ClaimArbitration,
         claimer: BlockClaimer,
-        holds: AllocationHolds,
+        own_blocks: OwnBlocks,
         relayed: RelayedClaims,
         claims: PeerClaims,
     ) -> None:
         super().__init__(state)
         self._arbitration = arbitration
         self._claimer = claimer
-        self._holds = holds
+        self._own_blocks = own_blocks
         self._relayed = relayed
         self._claims = claims
 
@@ -51,8 +51,8 @@ class ClaimConsent(Component):
             if message.are_doubted:
                 continue
             if index in self._table.claiming:
-                self._claimer.on_consent(self._table.claiming[index], peer, now)
-            elif index in self._table.ours and self._holds.is_adopted(index):
+                self._claimer.claims.on_consent(self._table.claiming[index], peer, now)
+            elif index in self._table.ours and self._own_blocks.is_adopted(index):
                 self._table.ours[index].consents |= {peer.address}
 
     def _consent_to(self, blocks: tuple[int, ...], peer: Peer, now: float, *, are_owned: bool) -> tuple[int, ...]:

@@ -18,27 +18,28 @@ from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..identity.peer import MAX_PEERS
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
-from ..state.component import Component, State
+from ..state.claim_lifetime import full_timeout_s
+from ..state.component import State
 from ..views import RegistryView
+from .claims import Claims
 
 RENEW_S: Final = 30.0  # between keepalives
 RETRY_S: Final = 3.0  # after a failure, and while a wanted block is registered to another node
 REQUEST_TIMEOUT_S: Final = 15.0
 MIN_CLAIM_S: Final = 2.0  # claims are announced for an even number of seconds
 MAX_CHANGES: Final = 64  # claims, and releases, in one request; the rest follow in the next
+MAX_REGISTERED_S: Final = 366 * 86400  # the longest TTL, which also bounds infinite leases
 UNREACHABLE_AFTER_S: Final = 60.0  # nodes exchange HELLOs as soon as they are registered
 
 
-class Registry(Component):
+class EtcdClaims(Claims):
     """Tracks this node's etcd registry entries and schedules requests.
 
-    ``is_used``: whether a registry is configured. ``failing_since`` and ``problem``: since when and why it is
-    unavailable.
+    ``failing_since`` and ``problem``: since when and why etcd is unavailable.
     """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self.is_used = self._context.config.has_registry
         self.failing_since: float | None = None
         self.problem = ""
         self._warning = ""
@@ -53,26 +54,33 @@ class Registry(Component):
         self._is_in_flight = False
         self._request_at = math.inf
 
+    @property
+    def is_defended_by_peers(self) -> bool:
+        """False: etcd alone decides who owns a block."""
+        return False
+
+    def take_granted(self, now: float) -> list[Block]:
+        """Return the claimed blocks that etcd has registered to this node."""
+        return [
+            x for x in self._table.claiming.values() if x.next_inquiry_at <= now and self.is_registered(x.index, now)
+        ]
+
+    def on_peer_seen(self, address: bytes) -> None:
+        """Count a node that joined after the last request among the registered ones."""
+        if address not in self._context.nodes:
+            self._context.nodes |= {address}
+
     def is_registered(self, index: int, now: float) -> bool:
         """Return whether block ``index`` is registered in etcd to this node for long enough to be announced."""
         return self.left_s(index, now) >= MIN_CLAIM_S
 
     def left_s(self, index: int, now: float) -> float:
         """Return the longest claim lifetime that the etcd entry of address block ``index`` covers."""
-        if not self.is_used:
-            return math.inf
         return self._until - now if index in self._registered else 0.0
 
-    def registered_s(self, now: float) -> float:
+    def member_s(self, now: float) -> float:
         """Return for how much longer this node is certainly registered in etcd."""
-        return self._until - now if self.is_used else math.inf
-
-    def may_have_lapsed(self, now: float) -> bool:
-        """Return whether peers can have seen this node unregistered in etcd.
-
-        A running claim rules that out after a restart.
-        """
-        return self.registered_s(now) <= 0 and not any(block.expires_at > now for block in self._table.ours.values())
+        return self._until - now
 
     def view(self, now: float) -> RegistryView:
         """Return the state of the etcd registry for status displays."""
@@ -100,33 +108,40 @@ class Registry(Component):
 
     # --- requests -------------------------------------------------------------------------------
 
-    def request_soon(self, now: float) -> None:
-        """Schedule an etcd request now, to claim or confirm an address block."""
-        if self.is_used:
-            self._request_at = min(self._request_at, now)
+    def begin(self, block: Block, now: float) -> None:
+        """Ask etcd for a block."""
+        self._request_at = min(self._request_at, now)
 
-    def request_transfer(self, index: int, holder: bytes, now: float) -> None:
-        """Register in etcd the address block ``index``, which the node at ``holder`` is handing over."""
-        self._transfers[index] = holder
-        self.request_soon(now)
+    def on_link_up(self, now: float) -> None:
+        """Have etcd confirm this node's entries."""
+        self._request_at = min(self._request_at, now)
+
+    def may_take_over(self, block: Block, now: float) -> bool:
+        """Return whether a fellow replica's block is registered to this node; if not, ask etcd to transfer it."""
+        if self.is_registered(block.index, now):
+            return True
+        self._transfers[block.index] = block.owner_address
+        self.begin(block, now)
+        return False
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next send an etcd request, infinity if never."""
         return self._requested_at + REQUEST_TIMEOUT_S if self._is_in_flight else self._request_at
 
-    def run(self, now: float, ttl_s: float) -> None:
-        """Send an etcd request if one is due. ``ttl_s`` is the claim lifetime that entries must cover."""
+    def run(self, now: float) -> None:
+        """Send an etcd request if one is due."""
         if now < self.deadline():
             return
         if self._is_in_flight:
             self._failed("no answer", now)
         self._requested_at, self._is_in_flight, self._request_at = now, True, math.inf
+        ttl_s = max(full_timeout_s(self._context), min(MAX_REGISTERED_S, 2 * self._context.longest_term_s))
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
         self._send_request(tuple(self._wanted(now)[:MAX_CHANGES]))
 
-    def release_at_shutdown(self, now: float) -> None:
+    def on_stop(self) -> None:
         """Release the freed address blocks in etcd at shutdown."""
-        if self.is_used and self._ttl_s:
+        if self._ttl_s:
             self._send_request(())
 
     def _send_request(self, wanted: tuple[tuple[int, bytes], ...]) -> None:

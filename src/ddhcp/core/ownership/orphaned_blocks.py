@@ -10,20 +10,20 @@ from __future__ import annotations
 import logging
 import math
 
+from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
 from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
-from ..state.claim_lifetime import signals_leases
+from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.peers import Peers
+from ..state.peers import MISSING_AFTER, Peers
 from ..state.timers import Timers
-from .allocation_holds import AllocationHolds
-from .block_claiming import URGENT_GAP_S, BlockClaimer
-from .unreachable_owners import UnreachableOwners
+from .block_claiming import BlockClaimer
+from .multicast_claims import URGENT_GAP_S
 
 MAX_RANK = 16  # nodes of a higher rank share the last time slot
 URGENCY = 8  # divides the adoption delays if the block has clients
@@ -36,21 +36,17 @@ MAX_AWAITED = 1024  # blocks that clients can wait for; other clients have to re
 
 
 class Orphans(Component):
-    """Tracks address blocks with expired claims, and schedules their takeover by this node."""
+    """Estimates how long the blocks of silent owners stay in use, and schedules their adoption by this node."""
 
     def __init__(
         self,
         state: State,
         placement: Placement,
-        unreachable: UnreachableOwners,
         claimer: BlockClaimer,
-        holds: AllocationHolds,
     ) -> None:
         super().__init__(state)
         self._placement = placement
-        self._unreachable = unreachable
         self._claimer = claimer
-        self._holds = holds
         self._adoptions: Timers[int] = Timers()  # scheduled adoptions
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
         self._backoff_until: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
@@ -58,6 +54,57 @@ class Orphans(Component):
     def deadline(self) -> float:
         """Return when :meth:`run` must next take over address blocks whose claim expired, infinity if never."""
         return min(self._adoptions.next_at(), self._awaited.next_at())
+
+    # --- silent owners ----------------------------------------------------------------------------
+
+    def is_missing(self, block: Block, now: float) -> bool:
+        """Return whether an address block's owner has missed a claim refresh while its claims are still valid."""
+        owner = self._peers.get(block.owner_address)
+        return block.state is BlockState.CLAIMED and owner is not None and Peers.is_missing(owner, now)
+
+    def is_silent(self, block: Block, now: float) -> bool:
+        """Return whether an address block's claim has expired, or its owner cannot be expected to defend its claim."""
+        if block.state is BlockState.ORPHAN or self.is_missing(block, now):
+            return True
+        owner = self._peers.get(block.owner_address)
+        return block.is_overdue and owner is not None and not Peers.is_alive(owner, now)
+
+    def may_still_own(self, block: Block) -> bool:
+        """Return False if the owner's recent announcements omit a block, which implies a lost release message."""
+        owner = self._peers.get(block.owner_address)
+        return owner is None or owner.claims_at <= block.announced_at + MISSING_AFTER * owner.expected_s
+
+    def is_released(self, block: Block) -> bool:
+        """Return whether the owner no longer announces a block and no first-hand claim of it is still valid."""
+        return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
+
+    def leases_end_at(self, block: Block) -> float:
+        """Return when the last lease in a peer-owned address block can end.
+
+        A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
+        """
+        refresh_s = classic_refresh_s(block.timeout_s)
+        left_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
+        return block.claim_expires_at + (max(0.0, left_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
+
+    def active_until(self, block: Block, now: float) -> float:
+        """Return until when an address block's owner may allocate from it beyond a partition; 0 if it cannot."""
+        owner = self._peers.get(block.owner_address)
+        if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
+            return 0.0
+        if not self.may_still_own(block):
+            return 0.0
+        claim_lifetime_s = self._context.exclusion_s(
+            max(self._context.longest_lease_s, self._times.longest_s(block.index))
+        )
+        until = Peers.active_until(owner, claim_lifetime_s)
+        # Longer claims of the same owner concern other blocks.
+        return until if owner.heard_at == -math.inf else min(until, owner.heard_at + claim_lifetime_s)
+
+    def owned_until(self, block: Block, now: float) -> float:
+        """Return until when a peer-owned block may be in use. Relayed claims get no allowance, which would add up."""
+        until = self.leases_end_at(block)
+        return until if block.is_relayed else max(until, self.active_until(block, now))
 
     # --- claim expiry -----------------------------------------------------------------------------
 
@@ -69,10 +116,10 @@ class Orphans(Component):
         """Handle the timeout of a peer's block: free it, quarantine it, or keep it for an owner that may be alive."""
         if block.state is BlockState.CLAIMED:
             known_until = self._known_until(block.index) if self._context.has(Safeguard.GUARDIAN) else 0.0
-            block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
+            block.orphan_until = max(self.leases_end_at(block), known_until)
             had_leases = signals_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
-            active_until = self._unreachable.active_until(block, now)
+            active_until = self.active_until(block, now)
             outlasts_claim = active_until > block.claim_expires_at + self._context.claim_lifetime_s / 2 and had_leases
             if active_until > now and (outlasts_claim or not has_leases):
                 if outlasts_claim or block.index not in self._awaited:
@@ -184,7 +231,7 @@ class Orphans(Component):
         block = self._table.get(index)
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
             return True
-        if block.is_overdue or not self._unreachable.is_missing(block, now):
+        if block.is_overdue or not self.is_missing(block, now):
             return self.is_adopting(block, now)  # otherwise the owner may still be allocating
         # A relayed claim omits the original lifetime.
         claim_lifetime_s = min(block.timeout_s, self._context.claim_lifetime_s)
@@ -206,12 +253,7 @@ class Orphans(Component):
         will stop it.
         """
         block = self._table.get(index)
-        if (
-            block is None
-            or not self._may_adopt()
-            or self._context.config.has_registry
-            or not self._context.pool.has_block(index)
-        ):
+        if block is None or not self._may_adopt() or not self._context.pool.has_block(index):
             return False
         if peer.is_ddhcp:
             if block.state is BlockState.ORPHAN:
@@ -220,9 +262,9 @@ class Orphans(Component):
                 )
             return False
         is_due = self.is_adopting(block, now)
-        is_others = block.owner_address != peer.address and self._unreachable.is_missing(block, now)
+        is_others = block.owner_address != peer.address and self.is_missing(block, now)
         if is_others:
-            block.orphan_until = self._unreachable.leases_end_at(block)
+            block.orphan_until = self.leases_end_at(block)
         if is_others or block.state is BlockState.ORPHAN:
             is_due = self.rank(index, now) == 0
             self._schedule_adoption(block, now, is_urgent=True)
@@ -236,24 +278,12 @@ class Orphans(Component):
 
     # --- new owner --------------------------------------------------------------------------------
 
-    def on_owned(self, block: Block, now: float, *, is_complete: bool) -> None:
-        """Suspend allocation in an address block taken over from a lost owner while unknown leases may run in it.
-
-        ``is_complete``: its owner was a fellow member.
-        """
+    def on_owned(self, block: Block, now: float) -> float:
+        """End the adoption of a block that this node owns now. Returns until when its former leases can run, or 0."""
         self._adoptions.cancel(block.index)
         until, block.orphan_until = block.orphan_until, 0.0
-        if not until:
-            return
-        until = max(until, now + self._context.config.tentative_timeout_s)  # time for clients that waited for this
-        if not is_complete:
-            self._holds.hold_adopted(block.index, now)
-            self._holds.hold(block.index, until)
-        self._context.count("swarm.blocks_adopted")
-        self._context.log(
-            logging.WARNING, "block-adopted", block=block.index, leases=self._leases.usage(block.index)[1],
-            held_seconds=0 if is_complete else int(until - now),
-        )  # fmt: skip
+        # The minimum is time for the clients that waited for the adoption.
+        return max(until, now + self._context.config.tentative_timeout_s) if until else 0.0
 
     def on_claimed(self, block: Block, now: float) -> None:
         """Cancel the takeover of an address block that has an owner again, and resume its waiting clients."""

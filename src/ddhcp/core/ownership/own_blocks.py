@@ -1,6 +1,9 @@
-"""Acquire, suspend and release this node's address blocks.
+"""Acquire, hold and release this node's address blocks.
 
 ``block_claiming.py`` decides when to claim a block, and ``claim_announcements.py`` for how long.
+
+A block that was adopted or disputed is *held*: it may contain unknown leases of another node. An adopted one may also
+be in use beyond a partition, until its arbiters and its former owner have consented or timed out.
 """
 
 from __future__ import annotations
@@ -15,38 +18,33 @@ from ..records import StoredBlock, StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent
 from ..state.component import Component, State
-from ..state.internal_events import AddressesFree
+from ..state.internal_events import AddressesFree, UnknownLeasesExpired
 from ..state.lease import SELF
-from .allocation_holds import AllocationHolds
-from .block_claiming import SOON_GAP_S, BlockClaimer
-from .block_selection import BlockSelector
+from ..state.timers import Timers
+from .block_claiming import BlockClaimer
 from .claim_announcements import Announcer
+from .claim_arbitration import MAX_BLOCKS_PER_HELLO, ClaimArbitration
+from .multicast_claims import SOON_GAP_S
 from .orphaned_blocks import Orphans
-from .spare_addresses import SpareAddresses
+
+MAX_RETRY_S = 5.0  # the longest interval between consent requests for an adopted block
+MIN_RETRY_S = 1.0  # the shortest
 
 
 class OwnBlocks(Component):
     """Applies the gain or loss of an address block to the block table, the lease table and the store."""
 
     def __init__(
-        self,
-        state: State,
-        persisted_claims: PersistedClaims,
-        block_selector: BlockSelector,
-        announcer: Announcer,
-        supply: SpareAddresses,
-        claimer: BlockClaimer,
-        holds: AllocationHolds,
-        orphans: Orphans,
-    ) -> None:
+        self, state: State, persisted_claims: PersistedClaims, arbitration: ClaimArbitration, announcer: Announcer,
+        claimer: BlockClaimer, orphans: Orphans,
+    ) -> None:  # fmt: skip
         super().__init__(state)
         self._persisted_claims = persisted_claims
-        self._selector = block_selector
+        self._arbitration = arbitration
         self._announcer = announcer
-        self._supply = supply
         self._claimer = claimer
-        self._holds = holds
         self._orphans = orphans
+        self.holds: Timers[int] = Timers()  # by held block: when the hold may end
 
     # --- acquiring --------------------------------------------------------------------------------
 
@@ -69,16 +67,24 @@ class OwnBlocks(Component):
         )
         self._replica_sets.found(block.index)
         self._leases.set_own(block.index, True)
-        self._leases.resume_block(block.index)
-        if block.index in self._holds:
-            self._leases.suspend_block(block.index)
-        self._orphans.on_owned(block, now, is_complete=is_complete)
-        if self._holds.is_adopted(block.index):
+        if until := self._orphans.on_owned(block, now):
+            self._note_adopted(block, now if is_complete else until, now)
+        if self.is_adopted(block.index):
             if former == self._context.address:  # or a restart would take this node for a missing peer
                 former = UNKNOWN_ADDRESS
             block.former_owner = former
             until = now + self._context.claim_lifetime_s
             self._persisted_claims.save_possible_owner(StoredClaim(block.index, former_id, former, until))
+
+    def _note_adopted(self, block: Block, unknown_until: float, now: float) -> None:
+        if unknown_until > now:
+            self.hold_adopted(block.index, now)
+            self.hold(block.index, unknown_until)
+        self._context.count("swarm.blocks_adopted")
+        self._context.log(
+            logging.WARNING, "block-adopted", block=block.index, leases=self._leases.usage(block.index)[1],
+            held_seconds=int(unknown_until - now),
+        )  # fmt: skip
 
     def own_inquired(self, blocks: list[Block], now: float) -> None:
         """Take ownership of address blocks whose claim inquiries met no objection, and announce them."""
@@ -99,7 +105,7 @@ class OwnBlocks(Component):
         block.is_saved = True  # otherwise an ACK could overtake an announcement that waits for a commit
         self._table.set_expiry(block, max(now, stored.promised_until))
         if stored.promised_until <= now and not self._context.has_partner:
-            self._holds.hold_adopted(stored.index, now)
+            self.hold_adopted(stored.index, now)
 
     def take_over(self, index: int, now: float) -> None:
         """Own an address block that another replica set member announced; the caller announces it."""
@@ -107,13 +113,70 @@ class OwnBlocks(Component):
         self._orphans.on_claimed(block, now)
         self.own(block, now)
 
+    # --- holding ----------------------------------------------------------------------------------
+
+    def is_adopted(self, index: int) -> bool:
+        """Return whether a block is held until the required peers consent to its adoption."""
+        replicas = self._replica_sets.get(index)
+        return replicas is not None and replicas.adopted_at is not None
+
+    def hold(self, index: int, until: float) -> None:
+        """Hold a block until at least ``until``, when unknown leases in it have expired."""
+        until = max(until, self.holds.at(index, until))
+        self._replica_sets.set_unknown_leases(index, until)
+        self.holds.set(index, until)
+
+    def hold_adopted(self, index: int, now: float) -> None:
+        """Hold a block until the required peers have consented to its adoption."""
+        self._replica_sets.set_adopted(index, now)
+        self.holds.set(index, max(now, self.holds.at(index, now)))
+
+    def lift(self, index: int, now: float) -> None:
+        """Stop waiting for the unknown leases of a held block, because they have become known."""
+        if index in self.holds:
+            self.holds.set(index, now)
+
+    def _end_hold(self, index: int) -> None:
+        self.holds.cancel(index)
+        self._replica_sets.set_unknown_leases(index, None)
+        self._replica_sets.set_adopted(index, None)
+
+    def deadline(self) -> float:
+        """Return when the next hold may end, infinity if there is none."""
+        return self.holds.next_at()
+
+    def run(self, now: float) -> None:
+        """End the holds that are over, and repeat the consent requests for adopted blocks."""
+        requests: dict[bytes, tuple[Peer, list[Block]]] = {}
+        while (index := self.holds.pop(now)) is not None:
+            replicas = self._replica_sets.get(index)
+            if replicas is None:
+                continue
+            if replicas.unknown_leases_until is not None:
+                self._replica_sets.set_unknown_leases(index, None)
+                self._context.internal_events.append(UnknownLeasesExpired(index))
+            block = self._table.ours.get(index) or self._table.claiming.get(index)  # its claim may have expired
+            adopted_at = replicas.adopted_at
+            if block is not None and adopted_at is not None:
+                lacking = self._arbitration.missing_consents(block, now)
+                for peer in lacking:
+                    requests.setdefault(peer.address, (peer, []))[1].append(block)
+                if lacking:
+                    self.holds.set(index, now + min(MAX_RETRY_S, max(MIN_RETRY_S, now - adopted_at)))
+                    continue
+            self._end_hold(index)
+            if index in self._table.ours:
+                self._persisted_claims.forget(index, now)
+        for peer, blocks in requests.values():
+            self._announcer.unicast_claims(blocks[:MAX_BLOCKS_PER_HELLO], peer, now)
+            self._arbitration.request_confirmation(peer, blocks[:MAX_BLOCKS_PER_HELLO])
+
     # --- releasing --------------------------------------------------------------------------------
 
     def _disown(self, block: Block) -> None:
         self._leases.set_own(block.index, False)
-        self._leases.resume_block(block.index)
-        self._holds.forget(block.index)
-        self._selector.note_former_block(block.index)
+        self._end_hold(block.index)
+        self._claimer.note_former_block(block.index)
         block.is_saved = False
         self._context.effects.append(ForgetBlock(block.index))
 
@@ -123,9 +186,9 @@ class OwnBlocks(Component):
         self._disown(block)
         if replicas is not None and replicas.is_represented_by(winner.address):
             return
-        self._replica_sets.allow_allocation(block.index, False)
+        self._replica_sets.close(block.index)
         if was_owned:
-            self._supply.note_failed_claim(now)
+            self._claimer.supply.note_failed_claim(now)
             context.count("swarm.blocks_lost")
             context.log(logging.WARNING, "block-lost", block=block.index)
         if active := self._leases.usage(block.index)[1]:
@@ -139,8 +202,8 @@ class OwnBlocks(Component):
             return
         for block in blocks:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
-            self._leases.suspend_block(block.index)
-            self._selector.note_former_block(block.index)
+            self._replica_sets.close(block.index)
+            self._claimer.note_former_block(block.index)
             if (replicas := self._replica_sets.get(block.index)) is not None:
                 self._replica_sets.resynchronise(replicas, now)  # this node may have been declared down
             self._context.count("swarm.blocks_fenced")
@@ -150,10 +213,10 @@ class OwnBlocks(Component):
     def release_unused(self, now: float) -> None:
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
-        keep = self._supply.needed(self._demand.at_home, now)
+        keep = self._claimer.supply.needed(self._demand.at_home, now)
         released: list[int] = []
         for block in reversed(list(self._table.ours.values())):
-            if block.index in self._holds or not self._may_release(block.index) or self._has_hosts(block.index):
+            if not self._may_release(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
             elif (
                 now - block.empty_since >= config.needless_timeout_s
@@ -166,7 +229,7 @@ class OwnBlocks(Component):
     def _may_release(self, index: int) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
         leases, replicas = self._leases, self._replica_sets.get(index)
-        is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_allowed(index)
+        is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         return is_all_ours and replicas is not None and replicas.is_connected()
 
     def _has_hosts(self, index: int) -> bool:

@@ -3,51 +3,34 @@
 from __future__ import annotations
 
 from ..membership.claim_sync import ClaimSync
-from ..membership.persisted_claims import PersistedClaims
 from ..membership.startup_learning import Learning
 from ..state.blocks import BlockState
 from ..state.claim_lifetime import full_timeout_s
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from .allocation_holds import AllocationHolds
 from .block_claiming import BlockClaimer
 from .claim_announcements import Announcer
 from .claim_arbitration import ClaimArbitration
-from .etcd_claims import Registry
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
-
-MAX_REGISTERED_S = 366 * 86400  # the longest TTL in a registry, which also bounds infinite leases there
 
 
 class Ownership(Component):
     """Coordinates the components that claim, announce and expire address blocks."""
 
     def __init__(
-        self,
-        state: State,
-        learning: Learning,
-        sync: ClaimSync,
-        persisted_claims: PersistedClaims,
-        arbitration: ClaimArbitration,
-        announcer: Announcer,
-        claimer: BlockClaimer,
-        holds: AllocationHolds,
-        orphans: Orphans,
-        own_blocks: OwnBlocks,
-        registry: Registry,
-    ) -> None:
+        self, state: State, learning: Learning, sync: ClaimSync, arbitration: ClaimArbitration, announcer: Announcer,
+        claimer: BlockClaimer, orphans: Orphans, own_blocks: OwnBlocks,
+    ) -> None:  # fmt: skip
         super().__init__(state)
         self._learning = learning
         self._sync = sync
-        self._persisted_claims = persisted_claims
         self._arbitration = arbitration
         self._announcer = announcer
         self._claimer = claimer
-        self._holds = holds
+        self._claims = claimer.claims
         self._orphans = orphans
         self._own_blocks = own_blocks
-        self._registry = registry
 
     def exclude_unusable_blocks(self) -> None:
         """Prevent claims of blocks that consist of the network or broadcast address alone."""
@@ -65,12 +48,12 @@ class Ownership(Component):
 
     def is_unowned(self, index: int, now: float) -> bool:
         """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
-        is_receiving = self._context.link_up and not self._learning.is_running and not self._registry.is_used
+        is_receiving = self._context.link_up and not self._learning.is_running and self._claims.is_defended_by_peers
         return is_receiving and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
         """Start claiming a block so that its unknown owner objects; without etcd, only if the block ``is_needed``."""
-        if is_needed or self._registry.is_used:
+        if is_needed or not self._claims.is_defended_by_peers:
             self._claimer.want(index, now)
 
     @property
@@ -86,17 +69,8 @@ class Ownership(Component):
     # --- timers -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` must next claim, announce or expire address blocks, infinity if never."""
-        at = min(self._holds.deadline(), self._persisted_claims.deadline())
-        at = min(at, self._table.next_timeout_at)
-        at = min(at, self._learning.deadline())
-        if self._context.link_up:
-            at = min(at, self._announcer.refresh_at)
-            at = min(at, self._claimer.deadline())
-            at = min(at, self._sync.deadline())
-            at = min(at, self._orphans.deadline())
-            at = min(at, self._registry.deadline())
-        return at
+        """Return when the next block claim expires, infinity if never. :meth:`catch_up` then handles it."""
+        return self._table.next_timeout_at
 
     def catch_up(self, now: float) -> None:
         """Expire overdue block claims. Called before every event, since the process may have been paused."""
@@ -111,27 +85,19 @@ class Ownership(Component):
         if fenced:
             self._own_blocks.fence(fenced, now)
 
-    def run(self, now: float) -> None:
-        """Run the due timers for learning, claiming, adopting and announcing address blocks."""
-        self._learning.run(now)
-        self._holds.run(now)
-        self._persisted_claims.run(now)
-        if self._context.link_up:
-            self._orphans.run(now)
-            self._claim(now)
-            self._registry.run(
-                now, max(full_timeout_s(self._context), min(MAX_REGISTERED_S, 2 * self._context.longest_term_s))
-            )
-            self._sync.run(now)
-            if now >= self._announcer.refresh_at:
-                self._own_blocks.release_unused(now)
-                self._announcer.announce_all(now)
-        self._claimer.ensure_supply(now)
+    def own_granted(self, now: float) -> None:
+        """Advance this node's claims, and own the blocks whose claim is complete."""
+        granted = self._claims.take_granted(now)
+        if self._claims.take_failed():
+            self._claimer.supply.note_failed_claim(now)
+        if granted:
+            self._own_blocks.own_inquired(granted, now)
 
-    def _claim(self, now: float) -> None:
-        uncontested = self._claimer.run(now)
-        if uncontested:
-            self._own_blocks.own_inquired(uncontested, now)
+    def refresh(self, now: float) -> None:
+        """Release the unneeded blocks and announce the others, if an announcement is due."""
+        if now >= self._announcer.refresh_at:
+            self._own_blocks.release_unused(now)
+            self._announcer.announce_all(now)
 
     # --- server link ------------------------------------------------------------------------------
 
@@ -141,7 +107,7 @@ class Ownership(Component):
         for block in self._table.ours.values():  # this node's address may have changed
             self._table.set_owner(block, self._context.node_id, self._context.address)
         self._claimer.restart(now)
-        self._registry.request_soon(now)
+        self._claims.on_link_up(now)
         self._announcer.link_up(now)
         if self._table.ours:
             self._context.internal_events.append(AddressesFree())
@@ -153,11 +119,8 @@ class Ownership(Component):
 
         Expired claims are inquired again before their blocks are served; the others are announced.
         """
-        self._context.clock_resumed_at = now
-        if seconds > self._context.claim_lifetime_s / 2:  # its last message may be much older than the pause
-            self._context.bypassed_until = now + self._context.claim_lifetime_s
         self._announcer.forget_extensions()
-        self._registry.on_clock_stop(seconds)
+        self._claims.on_clock_stop(seconds)
         for block in self._table.known.values():
             block.clock_stopped_s += seconds
         for block in self._table.ours.values():
@@ -171,20 +134,9 @@ class Ownership(Component):
         """Roll back and retry the announcements and claim inquiries after the first ``left`` block claim multicasts."""
         self._claimer.restart(now + self._announcer.send_failed(left, now))
 
-    def registered(self, now: float) -> None:
-        """Continue claiming address blocks after a reply from the etcd registry."""
-        self._claim(now)
-        self._claimer.ensure_supply(now)
-
     # --- announcing -----------------------------------------------------------------------------
 
     @property
     def longest_claim_s(self) -> int:
         """The claim lifetime of an address block with leases, in seconds."""
         return full_timeout_s(self._context)
-
-    def announce_last(self, now: float) -> None:
-        """Send the final announcement and persist the peers' block claims at shutdown."""
-        if self._table.ours:
-            self._announcer.announce_last(now)
-        self._persisted_claims.save_all()

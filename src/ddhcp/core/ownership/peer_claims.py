@@ -10,7 +10,8 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from ...swarm import CAN_SUBNETS, Claim, HeardClaim, Hearsay
+from ...swarm import Claim, HeardClaim, Hearsay
+from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
 from ..membership.claim_sync import ClaimSync
 from ..membership.peer_activity import PeerActivity
@@ -21,14 +22,12 @@ from ..state.blocks import MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, ZERO_ID, B
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.replica_sets import ReplicaSet
-from .allocation_holds import AllocationHolds
 from .block_claiming import BlockClaimer
 from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer
 from .claim_arbitration import ClaimArbitration
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
 from .relayed_claims import RelayedClaims
-from .unreachable_owners import UnreachableOwners
 
 
 class PeerClaims(Component):
@@ -42,9 +41,7 @@ class PeerClaims(Component):
         persisted_claims: PersistedClaims,
         arbitration: ClaimArbitration,
         announcer: Announcer,
-        unreachable: UnreachableOwners,
         claimer: BlockClaimer,
-        holds: AllocationHolds,
         orphans: Orphans,
         own_blocks: OwnBlocks,
         relayed: RelayedClaims,
@@ -55,9 +52,7 @@ class PeerClaims(Component):
         self._persisted_claims = persisted_claims
         self._arbitration = arbitration
         self._announcer = announcer
-        self._unreachable = unreachable
         self._claimer = claimer
-        self._holds = holds
         self._orphans = orphans
         self._own_blocks = own_blocks
         self._relayed = relayed
@@ -77,7 +72,7 @@ class PeerClaims(Component):
         was_claimed = is_members and replicas is not None and replicas.epoch != 0
         if is_closed and claim.index in self._table.ours and not is_members:
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
-            self._holds.hold_adopted(claim.index, now)
+            self._own_blocks.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
@@ -114,15 +109,15 @@ class PeerClaims(Component):
 
     def _is_tracked(self, index: int, peer: Peer) -> bool:
         """Return whether to track an address block that a peer names. A reload may add the peer's subnets here."""
-        return self._context.pool.has_block(index) or (peer.can(CAN_SUBNETS) and self._table.has_room_for(index))
+        return self._context.pool.has_block(index) or (has_subnets(peer) and self._table.has_room_for(index))
 
     def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
-        elif before is BlockState.CLAIMED and self._unreachable.is_released(self._table.known[index]):
+        elif before is BlockState.CLAIMED and self._orphans.is_released(self._table.known[index]):
             self._free(index, now)
-        elif self._orphans.must_adopt_now(index, peer, now):
+        elif self._claimer.claims.is_defended_by_peers and self._orphans.must_adopt_now(index, peer, now):
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
             self._own_blocks.own(block, now)
             return block
@@ -228,7 +223,7 @@ class PeerClaims(Component):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
         is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
-        if is_disputed and not self._unreachable.is_missing(block, now):  # otherwise this is a regular takeover
+        if is_disputed and not self._orphans.is_missing(block, now):  # otherwise this is a regular takeover
             self._sync.request_claims(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
@@ -242,7 +237,7 @@ class PeerClaims(Component):
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(rival) and self._context.has(Safeguard.DISPUTES):
             self._replica_sets.note_contender(replicas, rival)
-            self._holds.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
+            self._own_blocks.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
         """Mark an address block as free because its owner has released it."""

@@ -9,31 +9,53 @@ import math
 from collections.abc import Iterable
 from itertools import islice
 
-from ...swarm import CAN_REDIRECT, HeardClaim, Redirect
+from ...swarm import HeardClaim, Redirect
+from ..compat.capabilities import follows_redirects
 from ..identity.peer import Peer
+from ..membership.claim_sync import ClaimSync
+from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
-from .claim_announcements import CLAIMS_PER_MESSAGE, send_claims
+from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer, send_claims
 from .claim_arbitration import ClaimArbitration
-from .unreachable_owners import UnreachableOwners
+from .claims import Claims
+from .orphaned_blocks import Orphans
 
 MAX_REPORTED = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
 REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
 class RelayedClaims(Component):
-    """Informs peers about address blocks that third nodes own."""
+    """Answers requests for all claims, and informs peers about address blocks that third nodes own."""
 
-    def __init__(self, state: State, arbitration: ClaimArbitration, unreachable: UnreachableOwners) -> None:
+    def __init__(
+        self, state: State, learning: Learning, sync: ClaimSync, claims: Claims, arbitration: ClaimArbitration,
+        announcer: Announcer, orphans: Orphans,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._learning = learning
+        self._sync = sync
+        self._claims = claims
         self._arbitration = arbitration
-        self._unreachable = unreachable
+        self._announcer = announcer
+        self._orphans = orphans
         self._replied_at: dict[bytes, float] = {}
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def on_claims_requested(self, peer: Peer, now: float) -> None:
+    def answer(self, peer: Peer, now: float) -> None:
+        """Answer a request for all claims (an empty INQUIRE) from a peer that has started or reconnected."""
+        if not self._claims.is_defended_by_peers:  # a multicast would be sent as one unicast per node
+            self._announcer.unicast_claims(self._table.ours.values(), peer, now)
+        elif self._context.has(Safeguard.SYNC):
+            has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
+            self._sync.on_peer_request(now)
+            if has_claims:
+                self._announcer.refresh_soon(now)
+            self._relay_silent_owners(peer, now)
+
+    def _relay_silent_owners(self, peer: Peer, now: float) -> None:
         """Send a new peer the block claims of unreachable owners, and its own if it may have lost its lease store."""
         if now - self._replied_at.get(peer.address, -math.inf) < REPLY_PAUSE_S:
             return
@@ -45,7 +67,7 @@ class RelayedClaims(Component):
 
         def is_new(block: Block) -> bool:
             is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
-            is_unannounced = is_its_own or self._unreachable.is_silent(block, now)
+            is_unannounced = is_its_own or self._orphans.is_silent(block, now)
             return is_unannounced and self._arbitration.is_relay_for(block.index, peer, now)
 
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
@@ -57,7 +79,7 @@ class RelayedClaims(Component):
 
     def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
         """Return whether this node is responsible for relaying an address block's claim to a peer."""
-        is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
+        is_owned = block.state is BlockState.CLAIMED and self._orphans.may_still_own(block)
         return is_owned and self._arbitration.is_relay_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
@@ -69,7 +91,7 @@ class RelayedClaims(Component):
     def answer_for(self, address: int, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
         """Refer a peer to the third node that owns an address, or relay its block claim if it is unreachable."""
         block = self._table.get(self._context.pool.index_of(address))
-        if block is not None and block.state is BlockState.CLAIMED and self._unreachable.is_silent(block, now):
+        if block is not None and block.state is BlockState.CLAIMED and self._orphans.is_silent(block, now):
             self.send([block], peer, now)
         else:
             self.redirect(address, xid, chaddr, peer)
@@ -77,7 +99,7 @@ class RelayedClaims(Component):
     def redirect(self, address: int, xid: int, chaddr: bytes, peer: Peer) -> bool:
         """Refer a peer to the owner of ``address`` (REDIRECT). Returns False if that is not possible."""
         block = self._table.get(self._context.pool.index_of(address))
-        if block is None or block.state is not BlockState.CLAIMED or not peer.can(CAN_REDIRECT):
+        if block is None or block.state is not BlockState.CLAIMED or not follows_redirects(peer):
             return False
         if block.owner_address in (UNKNOWN_ADDRESS, peer.address):
             return False
@@ -100,9 +122,9 @@ class RelayedClaims(Component):
         if is_orphan:
             until = block.orphan_until
         elif block.is_overdue and is_its_own:  # the owner is reachable, so only leases matter
-            until = self._unreachable.leases_end_at(block)
+            until = self._orphans.leases_end_at(block)
         else:
-            until = self._unreachable.owned_until(block, now)
+            until = self._orphans.owned_until(block, now)
         is_named = is_its_own or not is_orphan
         owner = (block.owner_id, block.owner_address) if is_named else (ZERO_ID, UNKNOWN_ADDRESS)
         return HeardClaim(block.index, math.floor(until - now), *owner)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...swarm import CAN_SYNC
 from ...swarm.sync import MAX_MEMBERS
+from ..compat.capabilities import joins_replica_sets
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..membership.ring_placement import Placement
@@ -130,7 +130,7 @@ class ReplicaSelector(Component):
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 
     def _can_store(self, peer: Peer, index: int) -> bool:
-        return peer.can(CAN_SYNC) and not peer.is_down and peer.knows(self._context.pool.first_address(index))
+        return joins_replica_sets(peer) and not peer.is_down and peer.knows(self._context.pool.first_address(index))
 
     def _serves(self, peer: Peer, index: int) -> bool:
         first = self._context.pool.first_address(index)

@@ -203,8 +203,7 @@ class SyncReceiver(Component):
             self._replica_sets.cover(replicas)
         if flags & wire.CONFIRMS_CLAIM:
             self._peer_claims.on_claim_confirmed(replicas.index)
-        # With etcd, another member may have seen this node unregistered although that one did not.
-        if not flags & wire.IS_FENCED and not self._context.config.has_registry:
+        if not flags & wire.IS_FENCED and not replicas.needs_all:
             self._replica_sets.unfence(replicas)
 
     def _leave(self, replicas: ReplicaSet, now: float) -> None:

@@ -14,7 +14,7 @@ from ...swarm import Found, Locate, WantedClient
 from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
-from ..compat.roaming import lends_addresses
+from ..compat.capabilities import lends_addresses
 from ..identity.peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ...swarm import LookupMessage
-from ..compat.roaming import keeps_directory
+from ..compat.capabilities import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement

@@ -14,14 +14,14 @@ from typing import Final
 from ...dhcp import Message
 from ...dhcp.constants import DISCOVER
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
+from ..authority.authority import Authority
 from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import OFFER_LIFETIME_S, Granting
+from ..compat.capabilities import answers_lookups
 from ..compat.older_versions import may_be_upgrading
-from ..compat.roaming import answers_lookups
 from ..identity.peer import Peer
 from ..membership.reply_jitter import MAX_SPREAD_S
 from ..membership.ring_placement import Placement
-from ..ownership.grant_authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from typing import Generic, TypeVar
 
-from ..state.timers import Timers
+from ..state.timers import Timed, Timers
 
 K = TypeVar("K", bound=Hashable)
 Q = TypeVar("Q")
 
 
-class PendingRequests(Generic[K, Q]):
+class PendingRequests(Timed, Generic[K, Q]):
     """A bounded table of unanswered peer requests.
 
     ``delays_s`` holds the timeout of each attempt. ``send`` sends a request; attempts count from 1. ``on_timeout`` is

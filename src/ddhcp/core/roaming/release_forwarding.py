@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ...dhcp import Message
 from ...swarm import Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
-from ..compat.roaming import accepts_surrenders
+from ..compat.capabilities import accepts_surrenders
 from ..identity.peer import Peer
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State

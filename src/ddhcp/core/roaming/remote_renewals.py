@@ -13,13 +13,13 @@ from ...swarm import (
     LeaseMessage,
     Redirect,
 )
+from ..authority.authority import Authority
 from ..bindings.eligibility import FORWARDED, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
+from ..compat.capabilities import applies_policy, follows_redirects, retries_elsewhere
 from ..compat.classic import decode_address
-from ..compat.roaming import applies_policy, follows_redirects, retries_elsewhere
 from ..identity.peer import Peer
-from ..ownership.grant_authority import Authority
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.blocks import BlockState
@@ -94,7 +94,7 @@ class RemoteRenewals(Component):
         if (
             node is not None
             and node != peer.address
-            and self._authority.is_serving(index, now)
+            and self._authority.state(index, now).is_serving
             and follows_redirects(peer)
         ):
             self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))

@@ -14,12 +14,12 @@ from ...swarm import (
     LeaseMessage,
     Redirect,
 )
+from ..authority.authority import Authority
+from ..compat.capabilities import may_have_replicas, stores_replicas
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
-from ..compat.roaming import may_have_replicas, stores_replicas
 from ..identity.peer import Peer
 from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
-from ..ownership.grant_authority import Authority
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.internal_events import RenewalAnswered

@@ -13,13 +13,13 @@ class BlockLeases:
     ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
     nodes, with their allocators. ``subnet``: None if the block spans several scopes.
 
-    ``is_own``: this node announces the block. It allocates (``is_open``) if the replica set allows that
-    (``is_allowed``) and the claim is not in doubt (``is_suspended``).
+    ``is_own``: this node announces the block. ``is_open``: its free addresses are counted and offered; this
+    follows the block's state in ``authority/``.
     """
 
     __slots__ = (
-        "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_allowed", "is_open",
-        "is_own", "is_suspended", "leased", "offered", "subnet", "taken",
+        "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_open",
+        "is_own", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
     def __init__(self, index: int, first: int, size: int, founder: bytes) -> None:
@@ -31,7 +31,7 @@ class BlockLeases:
         self.free: dict[int, None] = {}
         self.free_elsewhere: dict[int, bytes] = {}
         self.subnet: SubnetLeases | None = None
-        self.is_own = self.is_allowed = self.is_suspended = self.is_open = False
+        self.is_own = self.is_open = False
         self.offered = self.leased = self.taken = 0
 
     def addresses(self) -> range:

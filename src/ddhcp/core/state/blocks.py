@@ -6,10 +6,11 @@ import enum
 import heapq
 import math
 import random
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from ..errors import require
 from ..pool import Pool
 from .limits import remember
 
@@ -186,6 +187,11 @@ class Block:
     empty_since: float = 0.0
     objected_at: float = -math.inf
     objection_wait_s: float = 0.0
+
+    def restart_claim(self, at: float) -> None:
+        """Let the claim of a CLAIMING block start over at that time, without inquiries or consents."""
+        self.claim_count, self.consents = 0, frozenset()
+        self.next_inquiry_at = self.claimed_since = at
 
     def is_claimed_by(self, address: bytes) -> bool:
         """Return whether the peer at ``address`` is the known owner of this block."""
@@ -386,6 +392,24 @@ class BlockTable:
     def next_timeout_at(self) -> float:
         """A lower bound for the next block timeout; infinity if there is none."""
         return self._timeouts[0][0] if self._timeouts else math.inf
+
+    def check_invariants(self) -> None:
+        """Raise ``InvariantError`` unless all indexes follow from the known blocks."""
+        blocks = self.known.values()
+        require(all(index == block.index for index, block in self.known.items()), "a block is filed under its index")
+        for state in BlockState:
+            require(self.counts[state] == sum(block.state is state for block in blocks), "blocks are counted by state")
+        for indexed, state in ((self.ours, BlockState.OURS), (self.claiming, BlockState.CLAIMING)):
+            expected = {block.index: block for block in blocks if block.state is state}
+            require(indexed == expected, "own and claiming blocks are indexed")
+        owners = Counter([block.owner_address for block in blocks if block.state is BlockState.CLAIMED])
+        require(self.claims_of == dict(owners), "claims are counted by owner")
+        in_pool = [index for index in self.known if self.pool.has_block(index)]
+        require(len(self.free) == self.pool.block_count - len(in_pool), "every block that is not known is free")
+        require(not any(index in self.free for index in in_pool), "no known block is free")
+        for block in blocks:
+            if block.state is BlockState.CLAIMED or block.state is BlockState.ORPHAN:
+                require(self._queued_at.get(block.index, math.inf) <= block.expires_at, "every claim expires")
 
     def _leave(self, block: Block) -> None:
         if block.state is BlockState.OURS:

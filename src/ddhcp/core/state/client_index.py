@@ -49,6 +49,10 @@ class ClientIndex:
                 found[lease.address] = lease
         return found
 
+    def leases(self) -> list[Lease]:
+        """Return all indexed bindings, some of them twice."""
+        return [*self._by_identity.values(), *self._by_chaddr.values()]
+
     def other_binding(self, address: int, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
         identity = canonical_identity(identity)

@@ -14,6 +14,7 @@ from .failover_times import FailoverTimes
 from .leases import LeaseTable
 from .peers import Peers
 from .replica_sets import ReplicaSets
+from .timers import Timed
 
 
 class State:
@@ -30,7 +31,7 @@ class State:
         self.demand = Demand()
 
 
-class Component:
+class Component(Timed):
     """Base class that gives a component access to the node's address block, lease and peer tables.
 
     Any component may read them; ``tests/test_table_writers.py`` lists which layers may change them.

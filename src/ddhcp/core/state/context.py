@@ -20,6 +20,7 @@ from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
+from .absence import Absence
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 from .peer_authentication import Authenticator
 
@@ -82,8 +83,6 @@ class Context:
     ``lease_time_s``: the current default lease time.
     ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
     ``previous_claims_until``: when claims from before the last restart expire at the latest.
-    ``clock_resumed_at``: when the last clock stop ended; ``bypassed_until``: until when peers may ignore this node
-        because of it.
     ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
     """
 
@@ -109,7 +108,7 @@ class Context:
         self.can_commit = True
         self.started_at = 0.0
         self.previous_claims_until = -math.inf
-        self.clock_resumed_at = self.bypassed_until = -math.inf
+        self.absence = Absence()
         self.codec = self._make_codec()
         self.effects: list[Effect] = []
         self.internal_events: list[object] = []
@@ -179,7 +178,7 @@ class Context:
 
     def down_after_s(self, lease_s: int) -> int:
         """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""
-        configured_s = self.config.peer_down_after_s
+        configured_s = NEVER if self.config.has_registry else self.config.peer_down_after_s  # etcd has its own timer
         return grace_period_s(lease_s) if configured_s is None else configured_s
 
     def exclusion_s(self, lease_s: int) -> int:

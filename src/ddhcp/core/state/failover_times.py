@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 from .blocks import DRIFT
@@ -54,6 +55,17 @@ class FailoverTimes:
     def lost_leases_end_at(self, replicas: ReplicaSet) -> float:
         """Return when even a full-length lease from a lost member of a replica set has ended."""
         return replicas.lost_at + with_margin_s(self.longest_s(replicas.index))
+
+    def recovered_at(self, replicas: ReplicaSet, node: bytes) -> float:
+        """Return when the last lease ends that a member granted before its loss and may have forgotten."""
+        lost_at = replicas.members[node].lost_at
+        return -math.inf if lost_at is None else lost_at + self.lead_s(replicas.index)
+
+    def is_recovering(self, replicas: ReplicaSet, node: bytes, now: float) -> bool:
+        """Return whether :meth:`recovered_at` lies ahead; cheap enough for every request."""
+        lost_at = replicas.members[node].lost_at
+        is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
+        return is_recent and now < self.recovered_at(replicas, node)
 
     def lead_s(self, index: int) -> float:
         """Return how long a lease can last that no other replica set member has stored."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import zlib
+from collections import Counter
 from collections.abc import Collection, Set
 from typing import Final
 
+from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
 from .lease import SELF, is_taken
@@ -93,27 +95,13 @@ class FreeAddresses:
             block.free_elsewhere = block.free_elsewhere or {}
         self.changed_scopes[subnet.scope] = None
 
-    def _update_open(self, block: BlockLeases) -> None:
-        is_open = block.is_allowed and not block.is_suspended
+    def set_open(self, index: int, is_open: bool) -> None:
+        """Set whether this node's free addresses in a block are counted and offered."""
+        block = self._blocks[index]
         if is_open != block.is_open:
             block.is_open = is_open
             for address in block.free:
                 self._subnet_of(block, address).count_free(block.index, 1 if is_open else -1)
-
-    def allow_allocation(self, index: int, is_allowed: bool) -> None:
-        """Set whether the replica set lets this node allocate in an address block."""
-        self._blocks[index].is_allowed = is_allowed
-        self._update_open(self._blocks[index])
-
-    def suspend_block(self, index: int) -> None:
-        """Allocate nothing in an address block whose claim is in doubt, until :meth:`resume_block`."""
-        self._blocks[index].is_suspended = True
-        self._update_open(self._blocks[index])
-
-    def resume_block(self, index: int) -> None:
-        """Allocate addresses in a block again after :meth:`suspend_block`."""
-        self._blocks[index].is_suspended = False
-        self._update_open(self._blocks[index])
 
     def reserve(self, address: int) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
@@ -137,6 +125,23 @@ class FreeAddresses:
         """Record that a probe found an address unused."""
         self._tainted.discard(address)
 
+    def _check_free_index(self) -> None:
+        """Raise ``InvariantError`` unless exactly the unbound dynamic addresses are indexed, each at its allocator."""
+        counts: Counter[tuple[int, bytes]] = Counter()
+        for block in self._blocks.values():
+            free: dict[int, bytes] = {}
+            for address in self.plan.dynamic_addresses(block.index):
+                lease, allocator = block.bindings[address - block.first], block.allocators[address - block.first]
+                if address not in self._blocked and (lease is None or not is_taken(lease.state)):
+                    free[address] = allocator
+                    counts[self._subnet_of(block, address).scope, allocator] += block.is_open or allocator != SELF
+            require(free == dict.fromkeys(block.free, SELF) | block.free_elsewhere, "free addresses are indexed")
+        for subnet in self._subnets:
+            own = counts[subnet.scope, SELF]
+            require(subnet.free_count == own == sum(subnet.with_free.values()), "own free addresses are counted")
+            for node, count in subnet.free_elsewhere.items():
+                require(count == counts[subnet.scope, node], "other nodes' free addresses are counted")
+
     # --- queries ----------------------------------------------------------------------------------
 
     def is_tainted(self, address: int) -> bool:
@@ -150,10 +155,6 @@ class FreeAddresses:
     def blocked(self) -> Set[int]:
         """Return the addresses excluded from allocation, such as those of routers."""
         return self._blocked
-
-    def is_allowed(self, index: int) -> bool:
-        """Return whether the replica set lets this node allocate in a stored address block."""
-        return self._blocks[index].is_allowed
 
     def is_open(self, index: int) -> bool:
         """Return whether this node allocates in a stored address block."""

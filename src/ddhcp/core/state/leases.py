@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
+from ..errors import require
 from ..records import StoredLease
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -103,6 +104,7 @@ class LeaseTable(FreeAddresses):
 
     def add_block(self, index: int, founder: bytes) -> None:
         """Begin to store a block, with all addresses free and assignable by the node ``founder``."""
+        require(index not in self._blocks, "a block is stored once")
         block = self._blocks[index] = BlockLeases(
             index, self._pool.first_address(index), self._pool.block_size, founder
         )
@@ -258,7 +260,7 @@ class LeaseTable(FreeAddresses):
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
     def is_unbound(self, address: int) -> bool:
-        """Return whether ``address`` is free at this node or reserved and unused, even in a suspended block."""
+        """Return whether ``address`` is free at this node or reserved and unused, even in a block that is not open."""
         block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None
         if block is None:
             return False
@@ -280,7 +282,6 @@ class LeaseTable(FreeAddresses):
         lease = self.at(address)
         return (
             block is not None
-            and not block.is_suspended
             and address not in self._blocked
             and (lease is None or lease.state not in TAKEN or self.is_reservation_holder(lease, chaddr))
             and (is_matched_by_peer or reservation.recognises(identity, chaddr))
@@ -364,6 +365,7 @@ class LeaseTable(FreeAddresses):
     def offer(self, address: int, identity: bytes, chaddr: bytes, expires_at: float, hostname: bytes = b"") -> Lease:
         """Set a free address aside for a client. Its last client is remembered until the offer is accepted."""
         former = self.at(address)
+        require(former is None or former.state not in HELD, "an address that a client holds is not offered")
         if former is not None and not is_taken(former.state):
             self.forget(former)
             self._displaced[address] = former
@@ -375,6 +377,7 @@ class LeaseTable(FreeAddresses):
 
     def withdraw_offer(self, offer: Lease) -> None:
         """Free an offered address, and restore the record of its last client."""
+        require(offer.state is OFFERED, "only an offer is withdrawn")
         former = self._displaced.get(offer.address)
         self.forget(offer)
         if former is not None:
@@ -389,6 +392,7 @@ class LeaseTable(FreeAddresses):
         """Set the version of an address's lease record, and the node that may assign the address."""
         block = self._block_at(address)
         offset = address - block.first
+        require(generation >= block.generations[offset], "a generation never decreases")
         block.generations[offset] = min(generation, MAX_UINT32)
         if block.allocators[offset] != allocator:
             block.allocators[offset] = allocator
@@ -437,12 +441,14 @@ class LeaseTable(FreeAddresses):
 
     def end(self, lease: Lease, state: LeaseState, now: float) -> None:
         """Free an address and remember its client; ``state`` is RELEASED or EXPIRED."""
+        require(lease.state in ASSIGNED, "only a client's binding ends")
         self._count(lease, lease.state, state)
         lease.state, lease.expires_at, lease.agreed_by = state, now, None
         lease.has_agreed = lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
         """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
+        require(lease.state is LEASED and until >= lease.expires_at, "an ended lease is kept for its whole time")
         self._count(lease, lease.state, KEPT)
         lease.state, lease.expires_at = KEPT, until
         self._expiries.add(lease)
@@ -471,6 +477,43 @@ class LeaseTable(FreeAddresses):
     def next_expiry_at(self) -> float | None:
         """Return a lower bound for the next expiry of a binding, or None."""
         return self._expiries.next_at()
+
+    def check_invariants(self) -> None:
+        """Raise ``InvariantError`` unless all counters and indexes follow from the bindings."""
+        self._check_free_index()
+        require(not self.own_indices & self.replica_indices, "a block is this node's or a replica")
+        require(self.own_indices == {x.index for x in self._blocks.values() if x.is_own}, "own blocks are indexed")
+        states: Counter[tuple[LeaseState, bool]] = Counter()
+        used: Counter[int] = Counter()
+        for block in self._blocks.values():
+            leases = block.leases()
+            counts = Counter([lease.state for lease in leases])
+            taken = sum(counts[state] for state in TAKEN)
+            require(
+                (block.offered, block.leased, block.taken) == (counts[OFFERED], counts[LEASED], taken),
+                "a block counts its bindings",
+            )
+            for lease in leases:
+                subnet = self._subnet_of(block, lease.address)
+                states[lease.state, block.is_own] += 1
+                require(self.at(lease.address) is lease, "a binding is filed under its address")
+                require((lease.state is OFFERED) == (lease.address in subnet.offers), "offers are indexed")
+                if lease.state is not OFFERED and is_taken(lease.state):
+                    used[subnet.scope] += self.plan.is_dynamic(lease.address)
+                    require(self.generation(lease.address) > 0, "a binding has a record")
+                if lease.state is OFFERED or lease.state is LEASED:
+                    require(0 < lease.scheduled_at <= lease.expires_at, "every offer and lease expires")
+                    require(not lease.has_agreed, "a lease that this node agreed to end does not run here")
+        require(self._size == sum(states.values()), "bindings are counted")
+        require(self.offered_count == states[OFFERED, True] + states[OFFERED, False], "offers are counted")
+        require(self.declined_count == states[DECLINED, True] + states[DECLINED, False], "quarantines are counted")
+        require(
+            (self.leased_count, self.replica_count) == (states[LEASED, True], states[LEASED, False]),
+            "leases are counted",
+        )
+        for subnet in self._subnets:
+            require(subnet.used == used[subnet.scope], "a scope counts its bindings")
+            require(all(self.at(x.address) is x for x in subnet.clients.leases()), "only current bindings are found")
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:
         """Update the lease table's counters and indices for a binding's change of state."""

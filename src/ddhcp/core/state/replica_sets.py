@@ -8,6 +8,7 @@ from typing import Final
 
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
+from ..errors import require
 from ..identity.peer import Peer
 from ..records import StoredMember, StoredReplicaSet
 from .blocks import TRANSIT_S
@@ -27,36 +28,36 @@ _MAX_ROUND: Final = 0xFFFF
 
 
 class ReplicaSet:
-    """The nodes that store one address block's leases, and how far this node is synchronised with them.
-
-    ``peers``: the other members that are not down. ``lost_at``: the latest instant at which a member was declared down
-    or lost its disk. ``uncompared``: the peers that have not completed comparison ``round``. ``syncing_since``: since
-    when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
-    ``contender``: a non-member that announced the block while this node did. ``has_chosen_members``: replicas were
-    chosen. ``intact``: members that were declared down while they were active, and rejoin with their records.
-    ``joined_at``: when this node joined on invitation. ``outsider``: a node whose claim began after it left the set.
-    ``is_fenced``: this node may have been declared down, and does not serve the block until it knows.
-    """
+    """The nodes that store one address block's leases, and how far this node is synchronised with them."""
 
     __slots__ = (
-        "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced", "joined_at", "lost_at",
-        "members", "outsider", "peers", "refused", "round", "syncing_since", "uncompared",
+        "adopted_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced",
+        "joined_at", "lost_at", "members", "needs_all", "outsider", "peers", "refused", "round", "syncing_since",
+        "uncompared", "unknown_leases_until",
     )  # fmt: skip
 
     def __init__(self, index: int, epoch: int, founder: bytes) -> None:
         self.index = index
-        self.epoch = epoch
+        self.epoch = epoch  # 0 until a member has claimed the block
         self.founder = founder
-        self.members: dict[bytes, StoredMember] = {}
-        self.peers: list[Peer] = []
-        self.lost_at = self.joined_at = -math.inf
-        self.round = 1
-        self.uncompared: list[bytes] = []
-        self.syncing_since: float | None = None
-        self.refused: tuple[bytes, ...] = ()
-        self.intact: tuple[bytes, ...] = ()
-        self.contender = self.outsider = b""
-        self.has_chosen_members = self.is_fenced = False
+        self.members: dict[bytes, StoredMember] = {}  # always has SELF, and not as DOWN
+        self.peers: list[Peer] = []  # exactly the other members that are not down
+        self.lost_at = -math.inf  # the latest loss of a member whose grants may be unknown here
+        self.joined_at = -math.inf  # when this node joined on invitation
+        self.has_chosen_members = False
+        self.refused: tuple[bytes, ...] = ()  # nodes that declined to join
+        self.intact: tuple[bytes, ...] = ()  # members that rejoin with all the records that they had
+        # Comparison.
+        self.round = 1  # never 0, which in SYNC means that none is requested
+        self.uncompared: list[bytes] = []  # the peers that have not completed this round
+        self.syncing_since: float | None = None  # since when this node's records may be stale
+        self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
+        self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
+        # Other claimants.
+        self.contender = b""  # a non-member that announced the block while this node did
+        self.outsider = b""  # a node whose claim began after it left the set
+        self.unknown_leases_until: float | None = None  # a non-member may have leased addresses until then
+        self.adopted_at: float | None = None  # since when the adoption of the block awaits consent
 
     def has_live(self, node: bytes) -> bool:
         """Return whether ``node`` is a replica set member that is not down."""
@@ -153,6 +154,22 @@ class ReplicaSets:
         """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
+    def check_invariants(self) -> None:
+        """Raise ``InvariantError`` unless every set is well-formed and indexed by its peers."""
+        shared = 0
+        for replicas in self._sets.values():
+            live = [x.node for x in replicas.members.values() if x.node != SELF and x.state != DOWN]
+            require(replicas.has_live(SELF), "a node is a live member of the sets that it stores")
+            require(len(replicas.members) <= MAX_MEMBERS, "a set fits into a message")
+            require([peer.address for peer in replicas.peers] == live, "a set's peers are its other live members")
+            require(set(replicas.uncompared) <= set(live), "only live members are compared with")
+            require(not replicas.is_fenced or replicas.syncing_since is not None, "a fence ends by a comparison")
+            for peer in replicas.peers:
+                require(self._peers.get(peer.address) is peer, "a member stays in the peer table")
+                require(self._by_peer[peer.address].get(replicas.index) is replicas, "sets are indexed by peer")
+            shared += len(live)
+        require(shared == sum(len(each) for each in self._by_peer.values()), "only live members are indexed")
+
     # --- creation and removal ---------------------------------------------------------------------
 
     def open(self, stored: StoredReplicaSet) -> ReplicaSet:
@@ -184,7 +201,6 @@ class ReplicaSets:
         epoch = self._context.rng.randint(1, MAX_UINT32)
         if replicas is None:
             self.save(self.open(StoredReplicaSet(index, epoch, SELF, (StoredMember(SELF, 0, ACTIVE),))))
-            self._leases.allow_allocation(index, True)
         else:
             self.refound(replicas, epoch, SELF)
             self.to_send[index] = None
@@ -210,12 +226,13 @@ class ReplicaSets:
         if lost_at is not None:
             self.note_intact(replicas, node, False)
             if node == SELF:
-                self.allow_allocation(replicas.index, False)
+                self.close(replicas.index)
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
         self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
 
     def set_state(self, replicas: ReplicaSet, node: bytes, state: int, lost_at: float | None = None) -> None:
         """Advance a replica set member to ACTIVE or DOWN."""
+        require(node != SELF if state == DOWN else node == SELF, "a member activates itself; others declare it down")
         self.update(replicas, StoredMember(node, replicas.members[node].rank, state, lost_at))
 
     def update(self, replicas: ReplicaSet, member: StoredMember) -> None:
@@ -274,9 +291,25 @@ class ReplicaSets:
         self.update(replicas, StoredMember(former, replicas.members[SELF].rank, DOWN, now))
         self.join(replicas, SELF)
 
-    def allow_allocation(self, index: int, is_allowed: bool) -> None:
-        """Set whether this node may allocate its free addresses in a stored address block."""
-        self._leases.allow_allocation(index, is_allowed)
+    def close(self, index: int) -> None:
+        """Stop allocating in a block at once, and have its state derived again. Only that review opens it."""
+        self._leases.set_open(index, False)
+        self.to_review[index] = None
+
+    def set_unknown_leases(self, index: int, until: float | None) -> None:
+        """Record until when a block may hold leases of a node that was no replica; None if it cannot."""
+        self._sets[index].unknown_leases_until = until
+        self._on_hold_changed(self._sets[index])
+
+    def set_adopted(self, index: int, at: float | None) -> None:
+        """Record since when the adoption of a block awaits consent; None if it does not."""
+        self._sets[index].adopted_at = at
+        self._on_hold_changed(self._sets[index])
+
+    def _on_hold_changed(self, replicas: ReplicaSet) -> None:
+        self.to_review[replicas.index] = None
+        if replicas.unknown_leases_until is not None or replicas.adopted_at is not None:
+            self.close(replicas.index)
 
     def note_intact(self, replicas: ReplicaSet, node: bytes, is_intact: bool) -> None:
         """Record whether a replica set member rejoins with all its lease records."""
@@ -347,12 +380,12 @@ class ReplicaSets:
         """Stop allocating until the records have been compared with those of all reachable replica set members."""
         if replicas.peers:
             replicas.syncing_since = now
-            self._leases.allow_allocation(replicas.index, False)
+            self.close(replicas.index)
             self.compare(replicas)
 
-    def fence(self, replicas: ReplicaSet) -> None:
-        """Stop serving an address block until its leases are compared with all live replicas, reachable or not."""
-        replicas.is_fenced = bool(replicas.peers)
+    def fence(self, replicas: ReplicaSet, *, needs_all: bool) -> None:
+        """Stop serving an address block until its leases are compared, however long members are unreachable."""
+        replicas.is_fenced, replicas.needs_all = bool(replicas.peers), needs_all
 
     def unfence(self, replicas: ReplicaSet) -> None:
         """End a fence early, because this node has compared leases with a member that kept running."""

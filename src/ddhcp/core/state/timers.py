@@ -1,10 +1,10 @@
-"""A priority queue of keyed timers."""
+"""A priority queue of keyed timers, and the registry of a node's timed work."""
 
 from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Final, Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
@@ -62,3 +62,47 @@ class Timers(Generic[K]):
         key = heapq.heappop(self._queue)[2]
         del self._entries[key]
         return key
+
+
+class Timed:
+    """Work that comes due at a time of its own. ``wiring.py`` registers each in the node's :class:`Schedule`."""
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is next due, infinity if never."""
+        return math.inf
+
+    def run(self, now: float) -> None:
+        """Do the work that is due. Called at every wake-up, whoever asked for it."""
+
+
+class Schedule(Timed):
+    """A registry of timed work that runs in the given order, and only while ``is_enabled`` returns true."""
+
+    def __init__(self, is_enabled: Callable[[], bool], *entries: Timed) -> None:
+        self._is_enabled = is_enabled
+        self._entries = list(entries)
+
+    def deadline(self) -> float:
+        """Return the earliest deadline of the entries."""
+        at = math.inf
+        if self._is_enabled():
+            for entry in self._entries:
+                at = min(at, entry.deadline())
+        return at
+
+    def run(self, now: float) -> None:
+        """Run all entries."""
+        if self._is_enabled():
+            for entry in self._entries:
+                entry.run(now)
+
+
+class Step(Timed):
+    """A function that runs at every wake-up, and asks for none."""
+
+    def __init__(self, function: Callable[[float], None]) -> None:
+        self._function = function
+
+    def run(self, now: float) -> None:
+        """Call the function."""
+        self._function(now)

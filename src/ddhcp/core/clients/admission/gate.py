@@ -105,6 +105,10 @@ class Admission(Component):
             self._replies.ignore(exchange.request, exchange.link, reason, now, address)
         return is_allowed
 
+    def deadline(self) -> float:
+        """Return when :meth:`take_deferred` has the next request, infinity if none is deferred."""
+        return self._load_balancer.deadline()
+
     def take_deferred(self, now: float) -> list[Exchange]:
         """Return the deferred DISCOVERs that the preferred server has not answered in time."""
         return self._load_balancer.take_due(now)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...authority.authority import Authority
+from ...authority.states import RIVAL_CLAIM
 from ...bindings.eligibility import OFFER, Eligibility
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.claim_arbitration import is_late
-from ...ownership.grant_authority import Authority
 from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, KEPT, OFFERED, SELF, Lease
@@ -72,7 +73,7 @@ class Allocator(Component):
             return None
         if lease.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
             return None
-        if self._authority.is_lost(self._context.pool.index_of(lease.address)):
+        if self._authority.state(self._context.pool.index_of(lease.address), now) is RIVAL_CLAIM:
             return None
         claimed = self._table.claiming.get(self._context.pool.index_of(lease.address))
         if claimed is not None and is_late(claimed, now):

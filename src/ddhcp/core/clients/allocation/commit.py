@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from ...authority.authority import Authority
 from ...bindings.granting import Granting
-from ...ownership.grant_authority import Authority
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import OFFERED, Lease

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import logging
 
+from ...authority.authority import Authority
+from ...authority.states import SETTLING
 from ...formatting import mac_text
 from ...ownership.block_claiming import BlockClaimer
-from ...ownership.grant_authority import Authority
 from ...pool import dotted
 from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
@@ -32,7 +33,7 @@ class ReservedOffers(Component):
         """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
         self._authority.open_reserved(address, now)
-        if self._authority.is_settling(index, now) or not self._context.can_commit:
+        if self._authority.state(index, now) is SETTLING or not self._context.can_commit:
             self._offers.wait(exchange, now)
             return True
         if self._authority.node_for(address, now) == SELF:
@@ -42,10 +43,12 @@ class ReservedOffers(Component):
         elif self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._authority.is_serving(index, now) and self._replica_sets.at(address).syncing_since is not None:
+        elif self._authority.state(index, now).is_serving and self._replica_sets.at(address).syncing_since is not None:
             self._offers.wait(exchange, now)  # until the replicas have answered or count as unreachable
             return True
-        elif self._authority.is_serving(index, now) and self._replica_sets.at(address).epoch:  # else it is unclaimed
+        elif (
+            self._authority.state(index, now).is_serving and self._replica_sets.at(address).epoch
+        ):  # else it is unclaimed
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client

@@ -7,10 +7,10 @@ from typing import Final
 
 from ....dhcp import MIN_REPLY, Message, hardware_identity
 from ....dhcp import constants as c
+from ...authority.authority import Authority
 from ...bindings.eligibility import SAME_GRANT_S
 from ...effects import SendDhcp
 from ...events import ClientLink
-from ...ownership.grant_authority import Authority
 from ...policy import INFINITE_LEASE_S
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
@@ -55,7 +55,7 @@ class LeaseQueryHandler(Component):
         context.effects.append(SendDhcp(link.name, payload, link.address, query.giaddr, c.SERVER_PORT, None))
 
     def _is_serving(self, address: int, now: float) -> bool:
-        return self._authority.is_serving(self._context.pool.index_of(address), now)
+        return self._authority.state(self._context.pool.index_of(address), now).is_serving
 
     def _leases_of(self, query: Message) -> list[Lease]:
         """Find leases by address, else by client identifier, else by hardware address (RFC 4388 6.2)."""

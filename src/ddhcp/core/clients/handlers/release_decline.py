@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from ....swarm import Surrender
+from ...authority.authority import Authority
 from ...bindings.termination import Termination
-from ...ownership.grant_authority import Authority
 from ...roaming.release_forwarding import ReleaseForwarding
 from ...state.component import Component, State
 from ...state.lease import HELD, is_held_by

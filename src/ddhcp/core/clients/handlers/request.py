@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from ...authority.authority import Authority
+from ...authority.states import SETTLING
 from ...bindings.eligibility import REBINDING, REBOOTING, RENEWING, SELECTING, Eligibility, Occasion, Refusal
-from ...ownership.grant_authority import Authority
 from ...state.component import Component, State
 from ...state.internal_events import ClientLocated, RenewalAnswered
 from ..allocation.reservation_moves import ReservationMoves
@@ -84,7 +85,7 @@ class RequestHandler(Component):
     def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
         """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
         index, owner = self._context.pool.index_of(address), self._authority.node_for(address, now)
-        if self._authority.is_settling(index, now):
+        if self._authority.state(index, now) is SETTLING:
             self._exchanges.await_owner(index, exchange)
         elif owner is not None:
             self._remote.forward(exchange, address, owner, now)

@@ -6,17 +6,20 @@ import logging
 import math
 from typing import Final
 
+from ..compat.capabilities import plan_differs
 from ..membership.startup_learning import Learning
+from ..ownership.claim_announcements import Announcer
+from ..ownership.claims import Claims
 from ..policy import LONGEST_GRANT_S, Policy
 from ..safeguards import Safeguard
-from ..state.blocks import UNKNOWN_ADDRESS, BlockState
+from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
 from ..state.lease import SELF, Lease, is_taken
-from ..state.replica_sets import ReplicaSet
-from .allocation_holds import AllocationHolds
-from .claim_announcements import Announcer
-from .etcd_claims import Registry
+from ..state.replica_sets import SYNC_WAIT_S, ReplicaSet
+from . import states
+from .states import AuthorityState
 
 # A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
 COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
@@ -26,46 +29,87 @@ PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new rese
 class Authority(Component):
     """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
-    def __init__(
-        self, state: State, learning: Learning, announcer: Announcer, holds: AllocationHolds, registry: Registry
-    ) -> None:
+    def __init__(self, state: State, learning: Learning, claims: Claims, announcer: Announcer) -> None:
         super().__init__(state)
         self._learning = learning
+        self._claims = claims
         self._announcer = announcer
-        self._holds = holds
-        self._registry = registry
         self._logged_limit_s = LONGEST_GRANT_S
         self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
-        self._thawed_at, self._frozen_s = -math.inf, 0.0
 
-    def on_clock_stop(self, seconds: float, now: float) -> None:
-        """Shorten the block claims that replicas announced by the time for which this machine was frozen."""
-        self._thawed_at, self._frozen_s = now, seconds
+    # --- blocks -----------------------------------------------------------------------------------
 
-    def is_serving(self, index: int, now: float) -> bool:
-        """Return whether this node stores address block ``index``, and a replica set member's claim protects it."""
+    def state(self, index: int, now: float) -> AuthorityState:
+        """Derive what this node may do in a block. This alone decides when a node renews and when it allocates."""
         replicas = self._replica_sets.get(index)
-        if replicas is None or replicas.is_fenced or replicas.is_settling(now):
-            return False
+        if replicas is None:
+            return states.NOT_STORED
+        # Rule 5. This node is suspended; its replicas declare it down, and give an expired lease's address to a new
+        # client; it resumes, and would renew the old client's lease.
+        if replicas.is_fenced:
+            return states.FENCED
+        if replicas.is_settling(now):
+            return states.SETTLING
+
+        # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
-        if block is not None and block.state is BlockState.OURS:
-            return block.expires_at > now or not self._context.has(Safeguard.FENCING)
-        if block is not None and block.state is BlockState.CLAIMED:
-            has_expired = block.announced_at < self._thawed_at and block.expires_at - self._frozen_s <= now
-            return replicas.is_represented_by(block.owner_address) and not has_expired
-        return not replicas.epoch
+        is_claimed = block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED)
+        if block is not None and is_claimed:
+            # A former member founds a new set and claims the block; this node still stores the old set, and would
+            # allocate under the other set's claim.
+            if block.state is BlockState.CLAIMED and not replicas.is_represented_by(block.owner_address):
+                return states.RIVAL_CLAIM
+            if self._claim_ends_at(block) <= now:
+                return states.UNCLAIMED
+        elif replicas.epoch:
+            return states.UNCLAIMED
 
-    def is_settling(self, index: int, now: float) -> bool:
-        """Return whether this node will serve address block ``index`` in a moment."""
-        replicas = self._replica_sets.get(index)
-        return replicas is not None and replicas.is_settling(now)
+        # Rule 1. While this node was away, a member declared it down and took over its free addresses.
+        if replicas.syncing_since is not None:
+            return states.SYNCING
+        if not is_claimed:
+            return states.NEVER_CLAIMED
+        if not replicas.has_active(SELF):
+            return states.JOINING
+        # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
+        if self._times.is_recovering(replicas, SELF, now):
+            return states.RECOVERING
+        if replicas.unknown_leases_until is not None:
+            return states.UNKNOWN_LEASES
+        if replicas.adopted_at is not None:
+            return states.AWAITING_CONSENT
+        return states.NORMAL
 
-    def is_lost(self, index: int) -> bool:
-        """Return whether a node outside its replica set has claimed a stored address block."""
-        block, replicas = self._table.get(index), self._replica_sets.get(index)
-        if block is None or replicas is None:
-            return False
-        return block.state is BlockState.CLAIMED and not replicas.is_represented_by(block.owner_address)
+    def _claim_ends_at(self, block: Block) -> float:
+        """Return when a block's claim expires unless its owner refreshes it, if this node must look out for that."""
+        if block.state is BlockState.OURS:
+            return block.expires_at if self._context.has(Safeguard.FENCING) else math.inf
+        return block.expires_at - block.clock_stopped_s if block.clock_stopped_s else math.inf
+
+    def ends_at(self, index: int, now: float) -> float:
+        """Return when a block's state ends by time alone, infinity if only a message or a command ends it."""
+        state, replicas, block = self.state(index, now), self._replica_sets.get(index), self._table.get(index)
+        if replicas is None:
+            return math.inf
+        if state is states.SETTLING:
+            return (replicas.syncing_since or 0.0) + SYNC_WAIT_S
+        if state is states.RECOVERING:
+            return self._times.recovered_at(replicas, SELF)
+        if state is states.UNKNOWN_LEASES:
+            return replicas.unknown_leases_until or now
+        if state is states.NORMAL and block is not None and block.state is BlockState.CLAIMED:
+            return self._claim_ends_at(block)
+        return math.inf
+
+    def review(self, index: int, now: float) -> AuthorityState:
+        """Derive a stored block's state, and let the index of free addresses follow it."""
+        state = self.state(index, now)
+        if state is states.NORMAL and not self._leases.is_open(index):
+            self._context.internal_events.append(AddressesFree())
+        self._leases.set_open(index, state is states.NORMAL)
+        return state
+
+    # --- addresses --------------------------------------------------------------------------------
 
     def owner_address(self, index: int) -> bytes | None:
         """Return the server link address of the other node that announces block ``index``, if there is one."""
@@ -77,37 +121,37 @@ class Authority(Component):
     def node_for(self, address: int, now: float) -> bytes | None:
         """Return the node that decides about an address of the pool: ``SELF``, another one, or None if none can."""
         index = self._context.pool.index_of(address)
-        if not self.is_serving(index, now):
+        state = self.state(index, now)
+        if not state.is_serving:
             return self.owner_address(index)
         lease = self._leases.at(address)
         if lease is not None and is_taken(lease.state) and not lease.has_agreed:
-            is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, index)
+            is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state)
             return None if is_void_offer or self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
         if lease is not None and lease.has_agreed and not self._is_reserved_everywhere(address, replicas):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
-        if self._may_bind(address, index):
+        if self._may_bind(address, state):
             return SELF
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
     def _may_be_reassigned(self, lease: Lease, now: float) -> bool:
         """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
-        frozen_s = self._frozen_s if lease.renewed_at <= self._thawed_at else 0.0
+        absence = self._context.absence
+        frozen_s = absence.clock_stopped_s if lease.renewed_at <= absence.clock_resumed_at else 0.0
         return lease.expires_at - frozen_s <= now and self._replica_sets.at(lease.address).syncing_since is not None
 
-    def _may_bind(self, address: int, index: int) -> bool:
+    def _may_bind(self, address: int, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
-        if self._leases.allocator(address) == SELF and self._leases.is_allowed(index):
+        if self._leases.allocator(address) == SELF and (state is states.NORMAL or state.is_held):
             return True
         return self._is_reserved_everywhere(address, self._replica_sets.at(address))
 
-    def is_renewable(self, address: int) -> bool:
+    def is_renewable(self, address: int, now: float) -> bool:
         """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
-        index = self._context.pool.index_of(address)
-        return (
-            self._holds.accepts_unknown_leases(index) and index in self._table.ours and self._leases.is_unbound(address)
-        )
+        state = self.state(self._context.pool.index_of(address), now)
+        return state is states.UNKNOWN_LEASES and self._leases.is_unbound(address)
 
     # --- reservations -----------------------------------------------------------------------------
 
@@ -128,7 +172,7 @@ class Authority(Component):
             return False
         known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
-        return not plan.is_in_ranges(address) or not any(x.plan_differs or x.heard_at < known_at for x in peers)
+        return not plan.is_in_ranges(address) or not any(plan_differs(x) or x.heard_at < known_at for x in peers)
 
     def open_reserved(self, address: int, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
@@ -159,7 +203,9 @@ class Authority(Component):
         """Return whether leases in an address block must end before its claim does."""
         context = self._context
         return (
-            not context.link_up or self._registry.is_used or (context.pool.is_home(index) and self.has_older_nodes(now))
+            not context.link_up
+            or not self._claims.is_defended_by_peers
+            or (context.pool.is_home(index) and self.has_older_nodes(now))
         )
 
     def limit_s(self, address: int, lease_s: int, now: float) -> int:
@@ -192,7 +238,7 @@ class Authority(Component):
         covered_s = self._announcer.cover_lease(block, COVERS_ANY_LEASE_S, now)
         if covered_s < COVERS_ANY_LEASE_S:
             return covered_s
-        return int(max(covered_s, min(lease_s, self._registry.left_s(index, now) - CLAIM_MARGIN_S)))
+        return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
 
     def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
         block = self._table.get(index)
@@ -204,7 +250,7 @@ class Authority(Component):
         )
         if not is_short and not self._is_capped(index, now):
             return lease_s
-        return int(max(0, min(lease_s, block.certain_until - now, self._registry.registered_s(now))))
+        return int(max(0, min(lease_s, block.certain_until - now, self._claims.member_s(now))))
 
     def required_announcement(self, index: int, lease_s: int, now: float) -> int:
         """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""

@@ -1,0 +1,71 @@
+"""The states of this node's authority over an address block. ``Authority.state`` derives them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+# What a node does for the clients of a block.
+ALLOCATING: Final = "allocating"  # renews leases, and binds its own free addresses
+RENEWING_ONLY: Final = "renewing only"  # and binds reserved addresses, unless the block is held
+COMPARING: Final = "waiting for a comparison"
+NOT_SERVING: Final = "not serving"  # requests go to the node that announces the block
+
+
+class AuthorityState:
+    """One row of the table: the ``service`` in a block, its ``reason``, what that means, and what ends it."""
+
+    __slots__ = ("ends", "is_held", "is_serving", "meaning", "reason", "service")
+
+    def __init__(self, service: str, reason: str, meaning: str, ends: str, is_held: bool = False) -> None:
+        self.service = service
+        self.reason = reason
+        self.meaning = meaning
+        self.ends = ends
+        self.is_held = is_held  # by the block's owner, which refuses its free addresses instead of referring to a peer
+        self.is_serving = service in (ALLOCATING, RENEWING_ONLY)
+
+
+NOT_STORED: Final = AuthorityState(NOT_SERVING, "not-stored", "this node is no replica of the block", "")
+FENCED: Final = AuthorityState(
+    COMPARING, "fenced", "this node was suspended or unregistered for so long that it may have been declared down",
+    "a comparison with a member that kept running, or with all",
+)  # fmt: skip
+SETTLING: Final = AuthorityState(
+    COMPARING, "settling", "this node may have been absent, and has just asked the other members",
+    "their answers, or one second",
+)  # fmt: skip
+UNCLAIMED: Final = AuthorityState(
+    NOT_SERVING, "unclaimed", "no member's claim keeps other nodes out of the block", "a new claim"
+)
+RIVAL_CLAIM: Final = AuthorityState(
+    NOT_SERVING, "rival-claim", "a node outside the replica set claims the block", "the merge of both sets"
+)
+SYNCING: Final = AuthorityState(
+    RENEWING_ONLY, "syncing", "this node may have been absent, so its free addresses may have changed",
+    "a comparison with all reachable members",
+)  # fmt: skip
+NEVER_CLAIMED: Final = AuthorityState(
+    RENEWING_ONLY, "never-claimed", "the block is stored for single leases, and has no allocator", "a claim"
+)
+JOINING: Final = AuthorityState(
+    RENEWING_ONLY, "joining", "this node may lack records of the block", "a comparison with all members"
+)
+RECOVERING: Final = AuthorityState(
+    RENEWING_ONLY, "recovering", "this node has lost its disk, and with it leases that no replica had stored",
+    "the lead time",
+)  # fmt: skip
+UNKNOWN_LEASES: Final = AuthorityState(
+    RENEWING_ONLY, "unknown-leases", "held: a node that was no replica may have leased addresses in the block",
+    "a merge with that node, or a lease time", is_held=True,
+)  # fmt: skip
+AWAITING_CONSENT: Final = AuthorityState(
+    RENEWING_ONLY, "awaiting-consent", "held: the block was adopted, and may be in use beyond a partition",
+    "the consent of its arbiters and its former owner", is_held=True,
+)  # fmt: skip
+NORMAL: Final = AuthorityState(ALLOCATING, "normal", "none of the above", "")
+
+# In the order of precedence.
+STATES: Final = [
+    NOT_STORED, FENCED, SETTLING, UNCLAIMED, RIVAL_CLAIM, SYNCING, NEVER_CLAIMED, JOINING, RECOVERING, UNKNOWN_LEASES,
+    AWAITING_CONSENT, NORMAL,
+]  # fmt: skip

@@ -1,0 +1,123 @@
+"""What a peer can do, depending on its release. All tests of a peer's version are in this package."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from ...swarm import (
+    CAN_CONSENT,
+    CAN_HEARSAY,
+    CAN_KEEP,
+    CAN_LOOKUP,
+    CAN_REDIRECT,
+    CAN_SUBNETS,
+    CAN_SURRENDER,
+    CAN_SYNC,
+    CAN_TELL,
+    Hello,
+)
+from ..identity.peer import Peer
+from .classic import is_classic
+from .older_versions import STORES_REPLICAS
+
+# What this release advertises.
+CAPABILITIES: Final = (
+    CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
+)
+
+
+def applies_policy(peer: Peer) -> bool:
+    """Return whether a peer applies subnets, reservations and lease times to the requests that it forwards."""
+    return peer.is_ddhcp
+
+
+def retries_elsewhere(peer: Peer, *, is_starting: bool) -> bool:
+    """Return whether a peer may ask other nodes if this one stays silent, where ddhcpd expects a LEASENAK.
+
+    ``is_starting``: this node may not have identified its peers yet.
+    """
+    return peer.is_ddhcp or (is_starting and not is_classic(peer))
+
+
+def may_have_replicas(peer: Peer) -> bool:
+    """Return whether other nodes may store a peer's leases."""
+    return peer.is_ddhcp
+
+
+def stores_replicas(peer: Peer) -> bool:
+    """Return whether a peer stores other nodes' leases."""
+    return peer.can(STORES_REPLICAS)
+
+
+def answers_lookups(peer: Peer) -> bool:
+    """Return whether a peer confirms a client's address (LOOKUP, LOCATE)."""
+    return peer.can(CAN_LOOKUP)
+
+
+def follows_redirects(peer: Peer) -> bool:
+    """Return whether a peer resends a request to the node that a REDIRECT names."""
+    return peer.can(CAN_REDIRECT)
+
+
+def accepts_surrenders(peer: Peer) -> bool:
+    """Return whether a peer applies a forwarded RELEASE or DECLINE (SURRENDER)."""
+    return peer.can(CAN_SURRENDER)
+
+
+def lends_addresses(peer: Peer) -> bool:
+    """Return whether a peer sets free addresses aside for other nodes' clients."""
+    return peer.can(CAN_KEEP)
+
+
+def keeps_directory(peer: Peer) -> bool:
+    """Return whether a peer stores its part of the client directory."""
+    return peer.can(CAN_KEEP)
+
+
+def has_subnets(peer: Peer) -> bool:
+    """Return whether a peer has blocks outside the home prefix, and reports its subnets and their usage."""
+    return peer.can(CAN_SUBNETS)
+
+
+def joins_replica_sets(peer: Peer) -> bool:
+    """Return whether a peer replicates leases with this node (SYNC)."""
+    return peer.can(CAN_SYNC)
+
+
+def reads_memos(peer: Peer) -> bool:
+    """Return whether a peer accepts management messages (MEMO)."""
+    return peer.can(CAN_TELL)
+
+
+def reads_relayed_claims(peer: Peer) -> bool:
+    """Return whether a peer accepts claims by unicast (HEARSAY)."""
+    return peer.can(CAN_HEARSAY)
+
+
+def uses_arbiters(peer: Peer) -> bool:
+    """Return whether a peer asks only a block's arbiters for consent, and relays claims as one."""
+    return peer.can(CAN_KEEP)
+
+
+def gives_consent(peer: Peer) -> bool:
+    """Return whether a peer answers requests for consent to a claim."""
+    return peer.can(CAN_CONSENT)
+
+
+def announces_subnets(hello: Hello) -> bool:
+    """Return whether the sender of a HELLO is a peer whatever its home prefix."""
+    return bool(hello.capabilities & CAN_SUBNETS)
+
+
+def without_replication(hello: Hello) -> Hello:
+    """Return a HELLO as a node that stores no replicas would send it."""
+    return replace(hello, capabilities=hello.capabilities & ~STORES_REPLICAS)
+
+
+def plan_differs(peer: Peer) -> bool:
+    """Return whether a peer's subnets or reservations conflict with this node's. Older ones send only a digest."""
+    if has_subnets(peer):
+        return bool(peer.differences)
+    ours, its_own = peer.plans
+    return bool(its_own) and its_own != ours

@@ -1,0 +1,33 @@
+"""What must be true of a node's tables between any two events. Each table checks its own indexes."""
+
+from __future__ import annotations
+
+from ..authority.states import NORMAL
+from ..errors import require
+from ..state.blocks import BlockState
+from ..state.lease import SELF
+from ..wiring import Components
+
+
+def check_invariants(components: Components, now: float) -> None:
+    """Raise ``InvariantError`` unless the tables agree with each other. ``now``: the time of the latest event."""
+    table, leases, sets = components.table, components.leases, components.replica_sets
+    table.check_invariants()
+    leases.check_invariants()
+    sets.check_invariants()
+
+    stored = {replicas.index for replicas in sets.all()}
+    require(stored == leases.own_indices | leases.replica_indices, "a block has leases if it has a replica set")
+    require(table.ours.keys() <= leases.own_indices, "an announced block is stored as this node's")
+    for index in leases.own_indices:
+        require(table.state(index) is not BlockState.CLAIMED, "a block has one owner")
+    for replicas in sets.all():
+        index = replicas.index
+        require(bool(replicas.epoch) or index not in table.ours, "an announced block has a founder")
+        is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
+        require(not is_held or index in components.own_blocks.holds, "every hold has a timer")
+        if index not in sets.to_review and index not in table.changed and not components.supervisor.is_due(index, now):
+            is_allocating = components.authority.state(index, now) is NORMAL
+            require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")
+        for lease in leases.in_block(index):
+            require(lease.agreed_by is None or SELF not in lease.agreed_by, "a proposer does not count its own vote")

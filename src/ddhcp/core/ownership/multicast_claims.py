@@ -1,0 +1,118 @@
+"""Claim address blocks by multicast: obtain the arbiters' consent, then inquire three times for objections."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...swarm import MAX_INQUIRIES_PER_PACKET
+from ..identity.peer import Peer
+from ..safeguards import Safeguard
+from ..state.blocks import Block, BlockEvent
+from ..state.component import State
+from .claim_arbitration import CONSENT_RETRY_S, CONSENT_WITHIN_S, ClaimArbitration
+from .claims import Claims
+
+INQUIRIES: Final = 3  # any other node that owns or wants the block has three chances to object
+# Intervals between inquiries that are shorter than a third of the tentative timeout.
+SOON_GAP_S: Final = 0.5  # for a free block that is needed soon, at a node that has listened for a while
+URGENT_GAP_S: Final = 0.15  # for a block whose client waits; it retransmits after 2 s or more
+LAN_BURST_GAP_S: Final = 0.04  # for a free block during a burst, at a node without peers other than its partners
+UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
+
+
+class MulticastClaims(Claims):
+    """Sends consent requests and inquiries to peers. A block is granted when nobody has objected."""
+
+    def __init__(self, state: State, arbitration: ClaimArbitration) -> None:
+        super().__init__(state)
+        self._arbitration = arbitration
+        self._next_at = math.inf
+        self._has_failed = False
+
+    def deadline(self) -> float:
+        """Return when :meth:`take_granted` has the next inquiry to send, infinity if never."""
+        return self._next_at
+
+    def begin(self, block: Block, now: float) -> None:
+        """Schedule a block's first inquiry."""
+        self._next_at = min(self._next_at, block.next_inquiry_at)
+
+    def expedite(self, block: Block, gap_s: float, now: float) -> None:
+        """Shorten the interval between a block's inquiries."""
+        block.inquiry_gap_s = gap_s
+        if block.claim_count:
+            block.next_inquiry_at = min(block.next_inquiry_at, now + gap_s)
+            self._next_at = min(self._next_at, block.next_inquiry_at)
+
+    def take_failed(self) -> bool:
+        """Return whether a claim was abandoned for lack of consent since the last call."""
+        has_failed, self._has_failed = self._has_failed, False
+        return has_failed
+
+    def take_granted(self, now: float) -> list[Block]:
+        """Send the due inquiries and consent requests. Returns the blocks whose claim is complete."""
+        if now < self._next_at:
+            return []
+        claiming = self._table.claiming.values()
+        lacking: list[Block] = []
+        inquired: list[Block] = []
+        owned: list[Block] = []
+        for block in claiming:
+            if self._was_paused(block, now):
+                block.restart_claim(now)  # objections may wait unread
+            if block.next_inquiry_at > now:
+                continue
+            if not self._arbitration.have_consented(block, now):
+                lacking.append(block)
+            elif block.claim_count < INQUIRIES:
+                inquired.append(block)
+            else:
+                owned.append(block)
+        self._request_consent(lacking, now)
+        self._inquire(inquired, now)
+        self._next_at = min((x.next_inquiry_at for x in claiming if x.next_inquiry_at > now), default=math.inf)
+        return owned
+
+    def on_consent(self, block: Block, peer: Peer, now: float) -> None:
+        """Record an arbiter's consent to a block claim, and start the inquiries once all have consented."""
+        block.consents |= {peer.address}
+        if not block.claim_count and self._arbitration.have_consented(block, now):
+            block.next_inquiry_at = self._next_at = now
+
+    def _was_paused(self, block: Block, now: float) -> bool:
+        is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
+        is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
+        return is_spaced and block.claim_count > 0 and is_late
+
+    def _request_consent(self, blocks: list[Block], now: float) -> None:
+        """Request missing consents to block claims, and abandon overdue claims unless the block was this node's.
+
+        Such forfeited blocks have clients.
+        """
+        pending: list[Block] = []
+        for block in blocks:
+            is_late = now - block.claimed_since >= CONSENT_WITHIN_S
+            if is_late and not block.is_forfeited:
+                self._arbitration.note_refused(block, now)
+                self._context.count("swarm.claims_doubted")
+                self._table.apply(block.index, BlockEvent.WE_RELEASE)
+                continue
+            block.next_inquiry_at = now + (self._context.config.tentative_timeout_s if is_late else CONSENT_RETRY_S)
+            pending.append(block)
+        self._arbitration.request_consent(pending, now)
+        self._has_failed = self._has_failed or len(pending) < len(blocks)
+
+    def _inquire(self, blocks: list[Block], now: float) -> None:
+        """Multicast the next INQUIRE for these pending block claims, in as many packets as needed."""
+        for block in blocks:
+            block.claim_count += 1
+            block.next_inquiry_at = now + block.inquiry_gap_s
+            if not block.was_free:
+                self._arbitration.query_former_owner(block)
+        context = self._context
+        for is_home in (True, False):
+            indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]
+            for start in range(0, len(indices), MAX_INQUIRIES_PER_PACKET):
+                data = context.codec.inquire(indices[start : start + MAX_INQUIRIES_PER_PACKET])
+                context.multicast(data, "inquire", for_ddhcp=not is_home)
