@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core import Pool
 from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Reservation, Subnet
 from ddhcp.dhcp import constants as c
 from support.segment import address
@@ -60,6 +61,31 @@ def test_a_new_member_of_a_class_moves_to_its_range_when_it_restarts():
     assert lan.kinds(c.REQUEST, 1, ciaddr=held) == {c.ACK}
     assert lan.kinds(c.REQUEST, 1, o50=held) == {c.NAK}
     assert lan.join(1, wish=held) in HIGH
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("is_rebooting", [False, True])
+def test_a_member_moves_to_a_class_range_of_which_no_block_is_claimed(servers, is_rebooting):
+    remote, relay = Network(address("10.9.0.0"), 24), address("10.9.0.1")
+    subnet = Subnet(remote, ranges=(AddressRange(relay + 9, relay + 29),), relays=(Network(relay),))
+    phones = ClientClass("phones", mac_prefixes=(mac(1),), ranges=(AddressRange(relay + 199, relay + 219),))
+    lan = WatchedLan(servers, policy=Policy(subnets=(subnet,)), pool=Pool(0x0A000080, 25, 32).including([remote.span]))
+    held = lan.join(1, giaddr=relay)
+    lan.edit(Policy(subnets=(subnet,), classes=(phones,)))
+    if is_rebooting:
+        assert lan.kinds(c.REQUEST, 1, o50=held, giaddr=relay) == {c.NAK}
+    assert lan.join(1, wish=held, giaddr=relay) in phones.ranges[0]
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_client_in_a_class_range_moves_to_a_new_reservation_when_it_renews(servers):
+    policy = Policy(ranges=(LOW,), classes=(ClientClass("phones", mac_prefixes=(mac(1),), ranges=(HIGH,)),))
+    lan = WatchedLan(servers, policy=policy)
+    held = lan.join(1)
+    assert held in HIGH
+    lan.edit(replace(policy, reservations=(Reservation((mac(1),), address=LOW.last + 5),)))
+    assert c.NAK in lan.kinds(c.REQUEST, 1, ciaddr=held) | lan.kinds(c.REQUEST, 1, ciaddr=held)
+    assert lan.join(1) == LOW.last + 5
 
 
 CLIENTS = range(1, 9)

@@ -212,3 +212,15 @@ def test_behind_a_relay_the_victim_of_a_forged_release_renews():
     wire.answers_for = {bound: ANYBODY}.get
     assert wire.ask(discover(2, o50=bound, giaddr=RELAY), source=RELAY).address != bound
     assert wire.ask(request(1, ciaddr=bound, giaddr=RELAY), source=RELAY).kind == c.ACK
+
+
+def test_a_client_that_answers_just_after_its_release_is_no_conflict():
+    """It removes the address a moment after the RELEASE, and a small range is probed again at once."""
+    segment = Segment(pool=Pool(POOL.prefix, 29, 8))
+    bound = segment.lease(1)
+    segment.pass_time(5)
+    segment.answers_for = {bound: mac(1)}.get
+    segment.send(say(c.RELEASE, 1, ciaddr=bound))
+    assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress)][-1] == bound
+    assert not segment.logged("address-in-use")
+    assert segment.ask(discover(2, o50=bound)).address != bound, "while it does answer, the address is not free"

@@ -48,7 +48,9 @@ class ReservationMoves(Component):
         lease = self._leases.at(reserved)
         if exchange.request.ciaddr and lease is not None and lease.state in HELD:
             return False  # another interface of the same host uses it
-        if self._allocator.is_grantable(exchange, reserved, now):
+        discover = Exchange(exchange.request, exchange.policy, exchange.key)
+        discover.scope = self._leases.plan.scope_at(reserved) or 0  # its address may be from a class's range
+        if self._allocator.is_grantable(discover, reserved, now):
             is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
             return is_unused is None or (is_unused and self.move(exchange, address, now))
         if not self._seek(exchange, reserved, now):

@@ -17,7 +17,7 @@ from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
-from .probe_sender import BATCH
+from .probe_sender import ANSWER_WINDOW_S, BATCH
 
 MIN_STOCK: Final = 8  # probed addresses per scope, unless more spares are configured
 REPROBE_S: Final = 600.0  # a probed address is ready for this long
@@ -33,7 +33,7 @@ class _Stock:
 
     def __init__(self) -> None:
         self.ready: OrderedDict[int, float] = OrderedDict()  # with the instant of their probe, oldest first
-        self.answered: set[int] = set()  # free, but they answered an echo request
+        self.answered: set[int] = set()  # free, but probed again before any offer
         self.known: set[int] = set()  # ready, answered or being probed
         self.burst = BurstDetector()
         self.credit = 0  # probes that new clients have earned and not used
@@ -167,12 +167,15 @@ class ProbedAddresses(Component):
         """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
         stock = self._stock(scope)
         stock.ready.pop(address, None)
-        if self._arp_probes.links.get(scope):
+        former = self._leases.at(address)
+        has_just_ended = former is not None and now - former.expires_at <= ANSWER_WINDOW_S
+        if self._arp_probes.links.get(scope) and not has_just_ended:
             stock.known.discard(address)
             self._termination.quarantine_conflict(address, responder_mac, now)
         else:
             # An echo reply does not identify its sender, so a quarantine would also refuse the address to the device
-            # that has it: a client of the previous server, for example.
+            # that has it: a client of the previous server, for example. And a client removes its address only
+            # after it has sent its RELEASE.
             stock.known.add(address)
             stock.answered.add(address)
             self._arp_probes.forget(address)

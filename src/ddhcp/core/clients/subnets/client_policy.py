@@ -238,6 +238,11 @@ class PolicyResolver(Component):
                 found.append(NetworkView(link.name, str(network), self._options(link, scope, network)))
         return found
 
+    def _is_in_subnet_of(self, address: int, scope: int) -> bool:
+        """Return whether an address is in a scope or in another of its subnet, such as a class's range."""
+        found, scopes = self._plan.scope_at(address), self._plan.scopes
+        return found is not None and scopes[found].network == scopes[scope].network
+
     def _network(self, link: ClientLink | None, scope: int) -> Network:
         """Return a scope's subnet, or the link's network if that contains the pool."""
         network = self._plan.network_of(scope)
@@ -311,7 +316,7 @@ class PolicyResolver(Component):
             v6only=v6only_wait_s is not None,
             domain=options.get(c.OPT_DOMAIN_NAME, b"").decode("ascii", "replace"),
             reservation=reservation,
-            reserved=reserved if reserved is not None and self._plan.scope_at(reserved) == scope else None,
+            reserved=reserved if reserved is not None and self._is_in_subnet_of(reserved, scope) else None,
             denied=_denial(reservation, classes),
             t1_s=_most_specific(layers, "renewal_time_s", None) or 0,
             t2_s=_most_specific(layers, "rebinding_time_s", None) or 0,

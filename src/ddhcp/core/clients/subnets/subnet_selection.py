@@ -151,7 +151,7 @@ class SubnetSelector(Component):
         is_rebooting = request.message_type == c.REQUEST and not request.ciaddr and request.server_identifier is None
         if reserved is None and (is_rebooting or request.message_type == c.DISCOVER):
             preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
-            if any(self._leases.free_in_scope(scope) for scope in preferred):
+            if any(self._leases.free_in_scope(scope) or self._is_worth_waiting(scope) for scope in preferred):
                 ordinary = {plan.scopes[scope].network for scope in preferred}
                 scopes = [scope for scope in scopes if scope not in ordinary]
         if request.message_type != c.DISCOVER and requested_scope in scopes:
