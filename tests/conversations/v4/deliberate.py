@@ -8,7 +8,9 @@ _SHORT_LEASE = (120).to_bytes(4)
 
 
 def _is_early_refusal(found: Difference) -> bool:
-    is_unusable = found.outcome.situation.startswith(("address foreign", "address out of range"))
+    is_unusable = found.outcome.situation.startswith(
+        ("address foreign", "address out of range", "address reserved for")
+    )
     return is_unusable and (found.fact, found.ours, found.theirs) == ("answer", "NAK", "none")
 
 
@@ -29,7 +31,11 @@ def _keeps_address(found: Difference) -> bool:
 def _renews_outside_class_range(found: Difference) -> bool:
     outcome = found.outcome
     is_member = "has a class range" in outcome.circumstances and outcome.facts.get("address") == "dynamic"
-    return is_member and outcome.step.variant in ("renew", "rebind") and _keeps_address(found)
+    return (
+        is_member
+        and (outcome.step.variant in ("renew", "rebind") or outcome.step.action == "select")
+        and _keeps_address(found)
+    )
 
 
 def _has_interim_lease(found: Difference) -> bool:
@@ -52,12 +58,32 @@ def _is_scarce(found: Difference) -> bool:
     return "small range" in found.outcome.circumstances and _is_short(found)
 
 
+def _has_forgotten(found: Difference) -> bool:
+    is_unnamed = found.outcome.step.action != "keep" and "released before a restart" in found.outcome.circumstances
+    return is_unnamed and found.fact == "is kept" and not found.ours
+
+
+def _matches_hardware_address(found: Difference) -> bool:
+    outcome = found.outcome
+    lacks_one = "sends no identifier" in outcome.circumstances
+    return outcome.step.action == "change identifier" and lacks_one and found.fact == "is kept" and bool(found.ours)
+
+
+def _takes_rebind_for_selection(found: Difference) -> bool:
+    outcome = found.outcome
+    is_unknown = outcome.step.action == "bring free" or "has a running lease" not in outcome.circumstances
+    return is_unknown and found.fact == "ACK echoes ciaddr"
+
+
 DELIBERATE = (
-    Deliberate("rebinds with an address that is not valid on its link", _is_early_refusal),
+    Deliberate("requests an address that it cannot have on its link", _is_early_refusal),
     Deliberate("an address that another device answers for", _avoids_duplicate),
     Deliberate("A relayed INFORM", _is_broadcast_inform_reply),
     Deliberate("renews an address outside the range of its class", _renews_outside_class_range),
     Deliberate("reserved address is in a block that no server has claimed", _has_interim_lease),
     Deliberate("with a running lease requests another free address", _keeps_running_lease),
     Deliberate("Less than a quarter of a range is free", _is_scarce),
+    Deliberate("returns after its RELEASE and a restart", _has_forgotten),
+    Deliberate("stops or starts sending a client identifier", _matches_hardware_address),
+    Deliberate("An unknown client rebinds with option 54", _takes_rebind_for_selection),
 )

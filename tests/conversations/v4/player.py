@@ -14,6 +14,7 @@ from conversations.v4.client import REQUESTED, Client
 from conversations.v4.script import LEASE_TIMES_S, NETWORKS, RANGES, Script, Step
 from conversations.v4.servers import EVERYBODY, Packet, Reply, Server
 from conversations.v4.site import INTERFACES, PHONE, RELAYED, ROUTER, Subnet, address, dotted, network_of
+from ddhcp.core.clients.allocation.wished_blocks import RETRY_AFTER_S
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 
@@ -36,6 +37,9 @@ class _Player:
         self._clients = [Client(device, number) for number, device in enumerate(script.devices)]
         self._seen: set[int] = set()  # addresses that any client has named or been offered
         self._leased: set[tuple[Client, int]] = set()  # with the network, as far as the server knows
+        self._remembered: set[tuple[Client, int]] = set()  # likewise, also after the lease has ended
+        self._released_earlier: set[Client] = set()  # before the server's latest start or reload
+        self._have_wished: set[Client] = set()
         server.user_of = self._user_of
         server.start(self._site, "empty")
 
@@ -49,6 +53,10 @@ class _Player:
         if not step.is_operators:
             self._outcome.trace.append(f"{client.device}, now in network {client.network} as {client.identifier}")
         client.xid += 1
+        if step.action in ("bring free", "select"):
+            if client in self._have_wished:  # ddhcp claims a block for the same client only once a minute
+                self._server.pause(RETRY_AFTER_S)
+            self._have_wished.add(client)
         getattr(self, "_" + step.action.replace(" ", "_"))(client, step.variant)
         return self._outcome
 
@@ -76,6 +84,8 @@ class _Player:
         if client.is_up:
             client.address, client.server = replies[0].message.yiaddr, replies[0].message.server_identifier
             self._leased.add((client, client.network))
+            self._remembered.add((client, client.network))
+            self._released_earlier.discard(client)
             self._outcome.facts |= _parameters(replies[0].message)
         return client.is_up
 
@@ -130,6 +140,8 @@ class _Player:
             "has a reservation": network_of(self._site.hosts().get(client.device.mac, 0)) == client.network,
             "has a class range": subnet and subnet.has_phone_range and client.device.vendor == PHONE,
             "has a running lease": (client, client.network) in self._leased,
+            "is remembered": (client, client.network) in self._remembered,
+            "released before a restart": client in self._released_earlier,
             "small range": subnet and subnet.hosts and subnet.hosts[1] - subnet.hosts[0] < 4,
         }
         self._outcome.circumstances = {name for name, holds in circumstances.items() if holds}
@@ -138,8 +150,12 @@ class _Player:
         facts = self._outcome.facts
         facts["address"] = self._site.kind_of(client.address, client.device.mac, client.network)
         facts["is duplicate"] = self._is_shared(client, client.address)
-        if known:
+        # A server gives an unknown client that names no address the same one again only by its order of addresses.
+        is_named = self._outcome.step.variant == "discover" or facts.get("answer") == "ACK"
+        if known and (is_named or "is remembered" in self._outcome.circumstances):
             facts["is kept"] = client.address == known
+        if not client.address and "small range" in self._outcome.circumstances:
+            del facts["address"]  # whether earlier leases fill it depends on that order, too
 
     def _free(self, client: Client) -> int:
         subnet = self._site.subnets.get(client.network)
@@ -183,9 +199,12 @@ class _Player:
 
     def _change_identifier(self, client: Client, identifier: str) -> None:
         """Boot another system, as after network boot or a new installation."""
+        before = client.identifier
         if not client.has("no hardware address"):  # which needs its identifier
             client.identifier = identifier
         self._boot(client, "")
+        if "none" in (before, client.identifier):
+            self._outcome.circumstances.add("sends no identifier")
 
     def _release(self, client: Client, how: str) -> None:
         self._note_situation(client, client.address)
@@ -242,10 +261,12 @@ class _Player:
     # --- what operators do ------------------------------------------------------------------------
 
     def _restart(self, client: Client, how: str) -> None:
+        self._released_earlier |= {each for each in self._clients if not each.is_up}
         self._server.start(self._site, how)
 
     def _lose_leases(self, client: Client, _: str) -> None:
         self._leased.clear()
+        self._remembered.clear()
         self._server.start(self._site, "empty")
 
     def _edit(self, client: Client, what: str) -> None:
@@ -273,7 +294,7 @@ class _Player:
         elif what == "unreserve":
             site.reserved.pop(mac if mac in site.reserved else next(iter(site.reserved), ""), None)
         self._outcome.trace.append(f"{how}: {site}")
-        self._server.start(site, how)
+        self._restart(client, how)
 
     def _reserve(self, mac: str, number: int) -> None:
         self._site.reserved = {host: each for host, each in self._site.reserved.items() if each != number}

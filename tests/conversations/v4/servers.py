@@ -59,6 +59,9 @@ class Server(Protocol):
     def send(self, packet: Packet, *, is_answered: bool) -> list[Reply]:
         """Return all replies. ``is_answered``: the client would retransmit if there were none."""
 
+    def pause(self, seconds: float) -> None:
+        """Let time pass, if that costs nothing."""
+
 
 class RealServer:
     """Never waits for silence: the server handles messages in order, so a sentinel's OFFER ends the replies."""
@@ -94,6 +97,9 @@ class RealServer:
                 while True:
                     replies += filter(None, [self._receive(other)])
         return replies
+
+    def pause(self, seconds: float) -> None:
+        """Nothing that a conversation compares depends on a few minutes here."""
 
     @staticmethod
     def _receive(link: socket.socket) -> Reply | None:
@@ -192,3 +198,6 @@ class Ddhcp:
                 if replies or not is_answered:
                     return replies
         return replies
+
+    def pause(self, seconds: float) -> None:
+        self.swarm.run_for(seconds)
