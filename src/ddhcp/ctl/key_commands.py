@@ -21,18 +21,18 @@ _KEY_BYTES = 32
 _MAX_INPUT_BYTES = 4096
 _ADVICE = """\
 A node with the key ignores nodes without it, and both would lease the same
-addresses. These steps keep running nodes together:
+addresses. So never let both kinds run at once:
 
 1. Copy the key to each other node:
      ssh NODE ddhcpctl key import {path} < {path}
-2. On one node at a time, add this at the top of its file, and restart it:
+2. On every node, add this at the top of the configuration file:
      swarm.key-file = {value}
-     swarm.key-mode = "mixed"
-3. When all nodes run with the key, remove the line with key-mode on each, and:
-     ddhcpctl reload
+3. Stop all other nodes, while this one serves their clients:
+     ssh NODE ddhcpctl drain
+4. Restart this node, and then start the others.
 
-Nodes that have not run yet need only swarm.key-file. If the nodes have a key
-already, do not restart or reload: see "To rotate the key" in security.md."""
+If the others cannot be stopped together, as in a mesh, or if they have a key
+already, follow "Peer authentication" in the manual's security.md instead."""
 
 
 def key(options: argparse.Namespace) -> Object:
