@@ -6,16 +6,21 @@ import json
 import os
 import pty
 import re
+import socket
 import subprocess
 import urllib.request
 from collections.abc import Iterator
+from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 
+import dns.message
+import dns.query
 import pytest
 
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
 from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.pair import has_lost_lease
@@ -67,13 +72,18 @@ def wait_for_replica(host: Host) -> None:
     wait_until(is_replicated, TIMEOUT_S, "a replica of every lease", 0.5)
 
 
+def resolve(name: str, server: str) -> list[int]:
+    reply = dns.query.udp(dns.message.make_query(name, "A"), server, TIMEOUT_S, port=1053)
+    return [int(IPv4Address(record.address)) for records in reply.answer for record in records]
+
+
 def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None:
     first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
-    printed = first.run("ddhcp init")
+    printed = first.run("ddhcp init --domain home.arpa")
     assert "Warning" not in printed.stderr
     (command,) = re.findall(r"^  (ddhcp join .*)$", printed.stdout, re.MULTILINE)
     (token,) = re.findall(rf"http://{FIRST}:8067/#token=(\w+)", printed.stdout)
-    assert "together with attic" in second.run(command).stdout
+    assert "attic" in second.run(command).stdout
     assert second.json("ddhcpctl status")["key"] == first.json("ddhcpctl status")["key"] is not None
     assert first.run("find /etc/ddhcp -type f -perm /o=rwx").stdout == ""
 
@@ -81,6 +91,10 @@ def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None
     assert switch.lease(leased)
     assert hosts_of(leased) <= set(range(100, 250))
     assert {(each.option(c.OPT_ROUTER), each.option(c.OPT_DNS)) for each in leased} == {(ROUTER, NAME_SERVER)}
+
+    first.run(f"ddhcpctl reserve {leased[0].mac.hex(':')} {IPv4Address(leased[0].address)} --name printer")
+    for server in (FIRST, SECOND):
+        assert wait_until(partial(resolve, "printer.home.arpa", server), TIMEOUT_S, "the name") == [leased[0].address]
 
     second.run("ddhcpctl config set dns-servers=9.9.9.9 router=192.168.1.254")
     edit = urllib.request.Request(
@@ -94,7 +108,7 @@ def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None
     assert command in again.stdout
     assert "192.168.1.100-192.168.1.253" in again.stdout
     assert "Not applied again: --range" in again.stderr
-    second.run(f"ddhcp join {FIRST}", given=f"{command.split()[-1]}\r\n")
+    second.run(f"ddhcp join {FIRST}", given=f"{command.split()[3]}\r\n")
 
     wait_for_replica(first)
     first.close()
@@ -174,7 +188,7 @@ def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) ->
     assert "/var/lib/ddhcp/lan/leases.sqlite has leases" in host.run(f"ddhcp -d {flags}").stderr
 
 
-def test_questions_and_the_warning_of_another_server(switch: Switch) -> None:
+def test_questions_another_server_and_a_failed_start(switch: Switch) -> None:
     router, host = switch.host("router", "192.168.1.9"), switch.host("attic", FIRST)
     router.run("dnsmasq --conf-file=/dev/null --port=0 --leasefile-ro --dhcp-range=192.168.1.50,192.168.1.60")
     host.run("ip link add wan0 type veth peer name far0; ip address add 10.9.0.2/24 dev wan0")
@@ -199,7 +213,10 @@ def test_questions_and_the_warning_of_another_server(switch: Switch) -> None:
     assert "another DHCP server answers on eth0: 192.168.1.9" in declined.stderr
     assert declined.returncode == 2
     host.run("[ ! -e /etc/ddhcp ]")
-    assert answer(*answers, "yes").returncode == 0
+    with kernel.entered(Path(f"/proc/{host.pid}/ns/net")), socket.create_server((FIRST, 8067)):
+        failed = answer(*answers, "yes")
+        assert (failed.returncode, "8067" in failed.stderr) == (2, True)
+        assert "192.168.1.9" in host.json(f"ddhcp init --http {FIRST}:8068")["warnings"][0]
     router.close()
     (client,) = clients(1)
     assert switch.lease([client])
@@ -228,17 +245,18 @@ def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch
         start(host)
     check()
     advice = first.run("ddhcpctl key generate").stdout
-    copy, *settings, reload = re.findall(r"^ {5}(.+)$", advice, re.MULTILINE)
-    remote, _, source = copy.removeprefix("ssh NODE ").partition(" < ")
+    copy, setting, stop = re.findall(r"^ {5}(?:ssh NODE )?(.+)$", advice, re.MULTILINE)
+    remote, _, source = copy.partition(" < ")
     second.run(remote, given=first.run(f"cat {source}").stdout)
     for host in pair:
-        host.write(file, "\n".join([*settings, host.run(f"cat {file}").stdout]))
-        host.run("ddhcpctl drain; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
-        start(host)
-        check()
-    for host in pair:
-        host.run(f"sed -i /key-mode/d {file}; {reload}")
-        assert host.json("ddhcpctl status")["key"]["mode"] == "strict"
-        check()
+        host.write(file, f"{setting}\n{host.run(f'cat {file}').stdout}")
+    for host in (second, first):
+        host.run(f"{stop}; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
+    start(first)
+    assert switch.lease(leased)
+    start(second)
+    check()
+    statuses = [host.json("ddhcpctl status") for host in pair]
+    assert [(each["key"]["mode"], each["redundancy"]["recovering_s"]) for each in statuses] == [("strict", 0)] * 2
     assert switch.lease(leased)
     assert not any(map(has_lost_lease, leased))

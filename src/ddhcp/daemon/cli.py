@@ -106,7 +106,7 @@ class Parser(argparse.ArgumentParser):
     """An argument parser with one-line error messages."""
 
     def error(self, message: str) -> NoReturn:
-        raise StartError(f"{message}; ddhcp -h shows the usage")
+        raise StartError(f"{message}; {self.prog} -h shows the usage")
 
 
 def argument_type(kind: ValueType[object]) -> Callable[[str], object]:

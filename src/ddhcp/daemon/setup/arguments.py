@@ -82,14 +82,18 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     init.add_argument(
         "--lease-time", metavar="TIME", type=_lease_time, help=f"lease time (default {DEFAULT_LEASE_TIME})"
     )
+    init.add_argument(
+        "--domain", metavar="DOMAIN", type=argument_type(names.DOMAIN.kind),
+        help=f"the clients' domain; answer DNS queries for their names on port {names.SUGGESTED_PORT}",
+    )  # fmt: skip
+    join.add_argument(
+        "--answer-dns", action="store_true",
+        help=f"answer DNS queries for the clients' names on port {names.SUGGESTED_PORT}",
+    )  # fmt: skip
     for command in (init, join):
         command.add_argument(
             "--http", metavar="ADDRESS:PORT", type=argument_type(schema.HTTP_LISTEN.kind),
             help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT})",
-        )  # fmt: skip
-        command.add_argument(
-            "--domain", metavar="DOMAIN", type=argument_type(names.DOMAIN.kind),
-            help=f"answer DNS queries for NAME.DOMAIN of the clients, on port {names.SUGGESTED_PORT}",
         )  # fmt: skip
         command.add_argument(
             "--instance", metavar="NAME", type=_instance, default="lan",

@@ -48,11 +48,21 @@ _HEADER = """\
 # The settings of this server alone; see ddhcp.toml(5). Ranges, options and
 # reservations are in the shared configuration: ddhcpctl config show
 """
-_FIRST_RUN_ONLY = ("client_interface", "server_interface", "range", "router", "dns", "lease_time", "http", "domain")
+_FIRST_RUN_ONLY = (
+    "client_interface",
+    "server_interface",
+    "range",
+    "router",
+    "dns",
+    "lease_time",
+    "http",
+    "domain",
+    "answer_dns",
+)
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run ``ddhcp init`` or ``ddhcp join``, and return the exit status. Raises :class:`StartError` or OSError."""
+    """Run ``ddhcp init`` or ``ddhcp join``, and return the exit status. Raises :class:`StartError`."""
     join_token.hide_from_process_list()
     options = build_parser().parse_args(arguments)
     if os.geteuid() != 0:
@@ -61,6 +71,8 @@ def main(arguments: Sequence[str]) -> int:
         return _Setup(options).run()
     except CtlError as error:
         raise StartError(str(error)) from None
+    except OSError as error:
+        raise StartError(f"{error.filename or options.command}: {error.strerror or error}") from None
     except (KeyboardInterrupt, EOFError):
         print("\nddhcp: interrupted; run the command again to finish", file=sys.stderr)
         return _EXIT_INTERRUPTED
@@ -140,8 +152,12 @@ class _Setup:
                 f"the running ddhcp has peers ({', '.join(earlier.peers[:4])}), which a new key would cut off; stop "
                 "them, run this again, and then `ddhcp join` on each"
             )
-        policy = "" if self._is_join else self._choose_policy(link, earlier)
+        policy, answers_dns = ("", self._options.answer_dns) if self._is_join else self._choose_policy(link, earlier)
+        if answers_dns and find_spec("dns") is None:
+            raise StartError("DNS answers need dnspython; install python3-dnspython, or the extra ddhcp[dns]")
         local = self._local_settings(link, earlier, nearby)
+        if answers_dns:
+            local.setdefault(names.LISTEN.key, f"{link.address.ip}:{names.SUGGESTED_PORT}")
         config = _HEADER + "".join(f"{key} = {toml(value)}\n" for key, value in local.items())
         combine(parse(config.encode(), str(instance.config)), Settings())
         self._warn_about_link(link)
@@ -193,7 +209,8 @@ class _Setup:
         self._dialogue.say(f"This machine has {choices}.")
         return self._dialogue.ask("Interface to serve", "", read_link)
 
-    def _choose_policy(self, link: Link, earlier: Predecessor) -> str:
+    def _choose_policy(self, link: Link, earlier: Predecessor) -> tuple[str, bool]:
+        """Return the policy as TOML, and whether to answer DNS queries."""
         options, ask = self._options, self._dialogue.ask
         ranges, routers, servers, lease_time = options.range, options.router, options.dns, options.lease_time
 
@@ -215,12 +232,18 @@ class _Setup:
             lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
             if not routers:
                 self._dialogue.warn("clients get no router. To name one: ddhcpctl config set router=ADDRESS")
+        domain = options.domain
+        if not domain and names.DOMAIN.key not in earlier.policy and find_spec("dns") is not None:
+            question = "Domain in which to answer DNS for the clients, such as home.arpa"
+            domain = ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
         values = {
+            names.DOMAIN.key: domain,
             first_policy.ROUTERS: [str(each) for each in routers or ()],
             first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
             first_policy.LEASE_TIME: lease_time,
         }
-        return first_policy.compose(earlier.policy, link.network, ranges or (), {k: v for k, v in values.items() if v})
+        given = {key: value for key, value in values.items() if value}
+        return first_policy.compose(earlier.policy, link.network, ranges or (), given), bool(domain)
 
     def _local_settings(self, link: Link, earlier: Predecessor, nearby: str | None) -> dict[str, object]:
         """Return the configuration file's values by key: defaults, then the earlier file's, then the flags."""
@@ -238,13 +261,10 @@ class _Setup:
             self._dialogue.warn(f"there is no dashboard: {error}")
         values |= earlier.settings
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
-        domain = self._choose_domain(earlier)
         chosen = {
             schema.CLIENT_INTERFACES.key: options.client_interface and [options.client_interface],
             schema.SERVER_INTERFACE.key: options.server_interface,
             schema.HTTP_LISTEN.key: options.http,
-            names.DOMAIN.key: domain,
-            names.LISTEN.key: domain and values.get(names.LISTEN.key, f"{link.address.ip}:{names.SUGGESTED_PORT}"),
             schema.KEY_FILE.key: self._is_join and str(instance.file("key")),
             schema.WAIT_FOR_POLICY.key: True,
             # As in the unit, so that a start without systemd finds the same leases.
@@ -252,16 +272,6 @@ class _Setup:
             schema.CONTROL_SOCKET.key: str(instance.daemon.path),
         }
         return values | {key: value for key, value in chosen.items() if value}
-
-    def _choose_domain(self, earlier: Predecessor) -> str | None:
-        domain: str | None = self._options.domain
-        if find_spec("dns") is None:
-            if domain:
-                raise StartError("--domain needs dnspython; install python3-dnspython, or the extra ddhcp[dns]")
-        elif not domain and not self._is_join and names.LISTEN.key not in earlier.settings:
-            question = "Answer DNS queries for the clients' names in a domain, such as home.arpa"
-            domain = self._dialogue.ask(question, "", lambda text: names.DOMAIN.kind.parse(text) if text else None)
-        return domain
 
     def _warn_about_link(self, link: Link) -> None:
         dialogue, name = self._dialogue, link.interface.name

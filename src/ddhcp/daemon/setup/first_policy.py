@@ -40,6 +40,8 @@ def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRa
 def require_within(network: IPv4Network, ranges: Sequence[AddressRange], routers: Sequence[IPv4Address]) -> None:
     """Raise :class:`StartError` if a range or a router is outside the interface's network."""
     for each in ranges:
+        if each.first > each.last:
+            raise StartError(f"the range {each} ends before it begins; write the lower address first")
         if each.first not in network or each.last not in network:
             raise StartError(f"the range {each} is not in {network}; try {default_range(network)}")
     for router in routers:

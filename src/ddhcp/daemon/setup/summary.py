@@ -29,7 +29,6 @@ def collect(instance: Instance, settings: Settings, link: Link, status: Object, 
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
     shared = instance.daemon.ask("subnet-settings", network=str(link.network))
     peers = instance.daemon.ask("peers")["peers"]
-    domain = settings[names.DOMAIN] if settings[names.LISTEN] else None
     return {
         "serving": status["health"] != FAILING,
         "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
@@ -40,9 +39,9 @@ def collect(instance: Instance, settings: Settings, link: Link, status: Object, 
         "config": str(instance.config),
         "unit": instance.unit if has_unit else None,
         "dashboard": _dashboard(instance, settings, link),
-        "dns": domain and {"domain": domain, "listen": list(settings[names.LISTEN])},
+        "dns": list(settings[names.LISTEN]),
         "join_token": token,
-        "join_command": f"ddhcp join {link.address.ip} {token}" + (f" --domain {domain}" if domain else ""),
+        "join_command": f"ddhcp join {link.address.ip} {token}" + (" --answer-dns" if settings[names.LISTEN] else ""),
     }
 
 
@@ -69,8 +68,8 @@ def text(result: Object, *, with_join_command: bool) -> str:
     lines = ["", *(textwrap.fill(each, _COLUMNS, break_on_hyphens=False) for each in paragraphs), ""]
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
-    if dns := result["dns"]:
-        lines.append(f"DNS        have your resolver forward {dns['domain']} to {dns['listen'][0]}")
+    if result["dns"]:
+        lines.append(f"DNS        have your resolver forward the clients' domain to {result['dns'][0]}")
     lines += ["Status     ddhcpctl status", "Policy     ddhcpctl config show", f"Settings   {result['config']}"]
     if result["unit"]:
         lines.append(f"Service    {result['unit']}, starts at boot")
