@@ -224,3 +224,15 @@ def test_a_client_that_answers_just_after_its_release_is_no_conflict():
     assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress)][-1] == bound
     assert not segment.logged("address-in-use")
     assert segment.ask(discover(2, o50=bound)).address != bound, "while it does answer, the address is not free"
+
+
+def test_a_stock_that_cannot_be_completed_does_not_keep_the_node_awake():
+    segment = Segment(pool=Pool(POOL.prefix, 29, 8))
+    bound = segment.lease(1)
+    segment.pass_time(5)
+    segment.answers_for = {bound: mac(1)}.get
+    segment.send(say(c.RELEASE, 1, ciaddr=bound), wait_s=0)
+    for _ in range(50):
+        segment.now = max(segment.now, segment.node.deadline())
+        segment.feed(e.Wake())
+        assert segment.node.deadline() > segment.now

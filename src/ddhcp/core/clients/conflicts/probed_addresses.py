@@ -115,7 +115,7 @@ class ProbedAddresses(Component):
             return
         if stock.credit and now <= stock.credit_until and scope not in self._next_batch:
             self._spend_credit(stock, scope, now)
-        if is_attached and len(stock) < min(self._min_stock, self._leases.free_in_scope(scope)):
+        if is_attached and len(stock) < self._min_stock and len(stock.known) < self._leases.free_in_scope(scope):
             self._short[scope] = None
             self._top_up_at = max(self._top_up_at, now)
 
