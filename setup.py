@@ -28,8 +28,9 @@ PACKAGES = ("core", "dhcp", "swarm")
 EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}  # only used for the configuration
 MODULES = {
     "daemon": "effect_runner",
-    "daemon/links": "arp_probe client_link datagrams links receive_queue routed_link server_link",
+    "daemon/links": "arp_probe client_link datagrams links peer_links receive_queue routed_link server_link",
     "daemon/logs": "event_log",
+    "daemon/runtime": "guarded_node muted_senders",
     "primitives": "histogram",
     "store": "changes committer lease_rows",
     "sim": "outbox",  # subclasses a compiled class

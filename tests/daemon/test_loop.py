@@ -37,6 +37,9 @@ class FailingNode:
     def deadline(self) -> float | None:
         return boot_time() - 1.0 if self.woken <= self.failures else None
 
+    def check_invariants(self) -> None:
+        """Pass: the failures change nothing."""
+
     def handle(self, event: e.Event, now: float) -> list[Effect]:
         if not isinstance(event, e.Wake):
             self.events.append(event)

@@ -12,6 +12,7 @@ import logging
 import random
 from collections.abc import Callable
 from ipaddress import IPv4Network
+from types import SimpleNamespace
 
 from fuzz_peers import KEYS
 from fuzz_session import fuzz_session
@@ -138,7 +139,11 @@ class _Lines(logging.Handler):
 class _Links:
     """A stub for the daemon's network interfaces."""
 
-    server_name, server_is_up, server_link_error, client_names = "server0", True, "", ("client0",)
+    peers = SimpleNamespace(name="server0", is_up=True, error="", port_error="", unresolved=tuple)
+    client_names = ("client0",)
+
+    def clients_without_policy(self) -> list[str]:
+        return []
 
     def clients_up(self) -> list[str]:
         return ["client0"]

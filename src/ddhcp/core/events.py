@@ -51,6 +51,13 @@ class ServerLinkDown:
     """The server link is gone, down, or has no usable link-local address."""
 
 
+@dataclass(slots=True, frozen=True)
+class PeersNamed:
+    """The addresses (16 bytes, IPv4 mapped) of the configured routed peers. Replaces the earlier ones."""
+
+    addresses: tuple[bytes, ...]
+
+
 @dataclass(slots=True, init=False)
 class SwarmReceived:
     """A datagram has arrived on the server link.
@@ -269,6 +276,7 @@ Event = (
     | Wake
     | ServerLinkUp
     | ServerLinkDown
+    | PeersNamed
     | SwarmReceived
     | ClientLinkUp
     | ClientLinkDown

@@ -150,6 +150,10 @@ class Outbox:
         self._unsent_claims += 1
         self._withhold_until = self._queued + len(self._waiting)
 
+    def node_was_reset(self) -> None:
+        """Count block claim multicasts from zero, as the node does. No effect may be waiting."""
+        self._claims_done, self._after_claim = 0, {}
+
     def _send_or_wait(self, effect: SendDhcp | SendUnicast | SendMulticast, now: float) -> bool:
         """Send a datagram or defer it until the lease store commit; return whether it was deferred."""
         waits = effect.durable and self._must_wait(effect)

@@ -8,6 +8,7 @@ import math
 import selectors
 import signal
 import socket
+import sqlite3
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
@@ -37,6 +38,7 @@ from .hooks import Hooks
 from .links.client_link import ClientSockets
 from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
+from .links.peer_links import PeerLinks
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
 from .names.leases import LocalLeases
@@ -44,6 +46,7 @@ from .process.sd_notify import ServiceManager
 from .reload import Change, Reloader, ReloadRunner
 from .runtime.background_task import BackgroundTasks
 from .runtime.exception_guard import Callback, ExceptionGuard
+from .runtime.guarded_node import GuardedNode
 from .runtime.timer import BootTimer
 from .shared_config.manager import ConfigManager, Runtime
 from .shared_config.readiness import lacks_policy
@@ -61,6 +64,7 @@ CLOCK_SET_WITHIN_S = 600.0  # routers without an RTC set their clock within this
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
 HOOKS_TIMEOUT_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
 EXCEPTION_BACKOFF_S = 1.0  # back-off after a timer handler raised
+REBUILD_RETRY_S = 5.0  # after the store could not be read
 
 _COUNTERS = tuple(
     f"daemon.{name}"
@@ -73,6 +77,9 @@ _COUNTERS = tuple(
         "answers_withheld",
         "foreign_sources",
         "crowded_out",
+        "muted_packets",
+        "invariant_checks",
+        "rebuilds",
     )
 )
 
@@ -100,29 +107,38 @@ class Loop:
         registry: RegistryClient | None = None,
         shares_clients: bool = True,
         detect_defaults: Callable[[Interface], e.Surroundings] | None = None,
+        routed_port: int = 0,
     ) -> None:
         self._node = node
         self._service = service or ServiceManager({})
         self._log = log
+        self._store = store
         self._stored = store.load()
         self._counters = dict.fromkeys(_COUNTERS, 0)
         self._guard = ExceptionGuard(log, self._counters)
+        self._guarded = GuardedNode(node, log, self._counters)
         self._committer = Committer(store, writer)
         self._hooks = hooks
         self._selector = selectors.DefaultSelector()
         self._timer = BootTimer()
         self._warned: set[str] = set()
-        self._links = Links(
-            self._selector, log, server_interface=server_interface, client_interfaces=client_interfaces,
+        self._effect_runner = EffectRunner(
+            self._guarded, store, self._committer, log, hooks, self._counters,
+            lambda effect, now: self._links.send(effect, now), self._guard.report,
+        )  # fmt: skip
+        feed = self._effect_runner.feed_guarded
+        tasks = BackgroundTasks(self._watch, self._unwatch)
+        self._peers = PeerLinks(
+            self._selector, log, self._counters, feed, interface=server_interface, registry=registry,
+            routed_port=routed_port, run_in_thread=tasks.run,
+        )  # fmt: skip
+        self._peers.name_peers(config.effective.settings[schema.PEERS], boot_time())
+        self._links: Links = Links(
+            self._selector, log, feed, peers=self._peers, client_interfaces=client_interfaces,
             counters=self._counters, detect_defaults=detect_defaults, is_known=lambda event: node.is_known(event),
-            registry=registry, on_network=self._on_network,
-            is_routed=lambda name: name in node.config.policy.relay_interfaces,
+            on_network=self._on_network, is_routed=lambda name: name in node.config.policy.relay_interfaces,
             lacks_policy=lambda interface: lacks_policy(config.effective, interface),
         )  # fmt: skip
-        self._effect_runner = EffectRunner(
-            node, store, self._committer, log, hooks, self._counters, self._links.send, self._guard.report
-        )
-        self._links.feed = self._effect_runner.feed_guarded
         self._reloads = ReloadRunner(
             reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._apply_change
         )
@@ -139,9 +155,9 @@ class Loop:
             reload=self._reloads.start,
             history=lambda arguments: self._history.answer(arguments),
             config=config,
+            is_broken=lambda: self._guarded.is_broken,
         )
         self._cluster = self._control_handler.api.cluster
-        tasks = BackgroundTasks(self._watch, self._unwatch)
         self._recorder = HistoryRecorder(
             node, self._effect_runner.store, self._control_handler.api.host_names, boot_time
         )
@@ -165,7 +181,7 @@ class Loop:
         self._http: HttpServer | None = None
         self._names: NameService | None = None
         self._names_store: Path | None = None
-        self._backoff_until = 0.0
+        self._backoff_until = self._rebuild_at = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
         self.stop_reason = ""
@@ -179,6 +195,10 @@ class Loop:
     def open_control(self, path: Path) -> None:
         """Listen for control requests. Raises :class:`~ddhcp.console.errors.StartError`."""
         self._control = ControlSocket(path, self._selector, self._control_handler.answer)
+
+    def open_routed_port(self) -> None:
+        """Listen for peers that are reached by address. Raises :class:`~ddhcp.console.errors.StartError`."""
+        self._peers.open_port()
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
@@ -315,8 +335,7 @@ class Loop:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
         if stored.skipped:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": stored.skipped})
-        self._links.announce_adopted(now)
-        self._effect_runner.feed_guarded(stored.start_event(), now)
+        self._restore(stored, now)
         migrate_hosts(stored.hosts, self._config, self._effect_runner.store)
         self._recorder.start(self._config.effective.settings[schema.HISTORY], now, has_history=stored.has_history)
         self._links.rescan(now)
@@ -325,6 +344,34 @@ class Loop:
         if self._http is not None:
             self._http.start()
         self._configure_names(self._config.effective.settings)
+
+    def _restore(self, stored: StoreContents, now: float) -> None:
+        """Start an empty node. The next rescan gives it the server link."""
+        self._peers.stored = stored.node
+        self._links.announce_clients(now)
+        self._effect_runner.feed_guarded(stored.start_event(), now)
+
+    def _rebuild(self, now: float) -> None:
+        """Restart a broken node from the store, once the earlier events' rows are in it and their replies have left.
+
+        With a failing disk that means waiting: the writer retries its rows, and would change the store afterwards.
+        """
+        if not self._committer.is_clean or now < self._rebuild_at:
+            return
+        self._rebuild_at = now + REBUILD_RETRY_S
+        try:
+            stored = self._store.reread()
+        except (sqlite3.Error, OSError) as error:
+            self._log.write(logging.ERROR, "rebuild-failed", {"error": str(error)})
+            return
+        commands = self._guarded.reset(now)
+        self._rebuild_at = 0.0
+        self._effect_runner.node_was_reset()
+        self._restore(stored, now)
+        for command in commands:
+            self._effect_runner.feed_guarded(command, now)
+        self._log.write(logging.WARNING, "state-rebuilt", {"leases": len(stored.leases)})
+        self._links.rescan(now)
 
     def _iterate(self) -> None:
         self._guard.run(self._arm, boot_time())
@@ -342,6 +389,9 @@ class Loop:
             self._guard.run(self._links.process_backlog, boot_time())
         self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
         self._effect_runner.flush()
+        if self._guarded.is_broken:
+            self._guard.run(self._rebuild, boot_time())
+            self._effect_runner.flush()
         self._links.flush()
         if self._hooks is not None:
             self._guard.run(self._start_hooks, boot_time())
@@ -363,28 +413,25 @@ class Loop:
     # --- time -----------------------------------------------------------------------------------
 
     def _arm(self, now: float) -> None:
-        deadline = self._node.deadline()
-        if deadline is not None:
-            deadline = max(deadline, self._backoff_until)
-        cluster_at = min(self._cluster.deadline(), self._history.deadline())
-        deadlines = [deadline, self._links.deadline(), self._stop_by, self._service.deadline()]
-        if cluster_at < math.inf:
-            deadlines.append(cluster_at)
+        deadlines = [self._wake_at(now), self._guarded.check_at, self._stop_by, self._service.deadline()]
+        if self._guarded.is_broken and self._committer.is_clean:
+            deadlines.append(max(now, self._rebuild_at))
+        deadlines += [self._links.deadline(), self._cluster.deadline(), self._history.deadline()]
         if self._hooks is not None:
             deadlines.append(self._hooks.deadline())
         if self._control is not None:
             deadlines.append(self._control.deadline())
         if self._request_queue is not None:
             deadlines.append(self._request_queue.deadline())
-        self._timer.arm(min((at for at in deadlines if at is not None), default=None))
+        self._timer.arm(min((at for at in deadlines if at is not None and at < math.inf), default=None))
 
     def _on_timer(self, now: float) -> None:
         self._timer.clear()
+        self._guard.run(self._guarded.check, now)
         self._guard.run(self._wake, now)
         self._guard.run(self._cluster.run, now)
         self._guard.run(self._history.run, now)
-        rescan_at = self._links.deadline()
-        if rescan_at is not None and rescan_at <= now:
+        if self._links.deadline() <= now:
             self._guard.run(self._links.rescan, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
@@ -393,9 +440,16 @@ class Loop:
         if self._request_queue is not None:
             self._guard.run(self._request_queue.run, now)
 
+    def _wake_at(self, now: float) -> float:
+        """Return when the node is to be woken. A failure to tell must not stop the other timers."""
+        try:
+            return max(self._guarded.deadline(now), self._backoff_until)
+        except Exception as error:
+            self._guard.report(error)
+            return now + EXCEPTION_BACKOFF_S
+
     def _wake(self, now: float) -> None:
-        deadline = self._node.deadline()
-        if deadline is None or max(deadline, self._backoff_until) > now:
+        if self._wake_at(now) > now:
             return
         self._backoff_until = now + EXCEPTION_BACKOFF_S  # keeps the loop from spinning if the handler raises
         self._effect_runner.feed(e.Wake(), now)
@@ -448,6 +502,7 @@ class Loop:
             self._log.redirect(change.handler)
         if schema.LOG_LEVEL.key in change.applied:
             self._log.level = change.log_level
+        self._peers.name_peers(change.settings[schema.PEERS], now)
         if schema.CLIENT_INTERFACES.key in change.applied:
             self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)
         else:

@@ -67,7 +67,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
         clients = _ready_client_interfaces(settings)
         _require_addresses(settings, clients)
-        server = get_interface(settings[schema.SERVER_INTERFACE]) if not settings[schema.REGISTRY_ENDPOINTS] else None
+        server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
         config = _with_keys(settings, _config(settings, _home_prefix(settings, clients), clients))
         if settings[schema.DAEMONIZE]:
             background = Daemonizer()
@@ -138,11 +138,12 @@ def _run(
         open_names(loop, store)
         if server is not None:
             check_at_start(server)
-        elif registry is None:
+        elif registry is None and not settings[schema.PEERS]:
             name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_existing_interfaces_hint()}"
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
+        loop.open_routed_port()
         for name in _unready_client_interfaces(settings, clients) if background is not None else ():
             print(
                 f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
@@ -283,7 +284,7 @@ def _make_loop(
         Node(config, random.Random(os.urandom(16))),
         log,
         SqliteStore(store, config.pool) if store is not None else MemoryStore(),
-        server_interface=settings[schema.SERVER_INTERFACE],
+        server_interface=_server_interface(settings),
         client_interfaces=settings[schema.CLIENT_INTERFACES],
         hooks=Hooks(hook, log, settings[schema.HOOK_EVENTS]),
         reloader=reloader,
@@ -293,7 +294,15 @@ def _make_loop(
         shares_clients=settings[schema.SHARE_CLIENTS],
         config=shared,
         detect_defaults=detect_network_defaults if settings.file else None,  # flags alone keep classic behaviour
+        routed_port=settings[schema.ROUTED_PORT] if settings[schema.KEY_FILE] is not None and registry is None else 0,
     )
+
+
+def _server_interface(settings: Settings) -> str:
+    """With named peers the default is the first client interface, unless the usual default exists."""
+    name, clients = settings[schema.SERVER_INTERFACE], settings[schema.CLIENT_INTERFACES]
+    is_open = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)
+    return clients[0] if is_open and clients and get_interface(name) is None else name
 
 
 def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient | None:

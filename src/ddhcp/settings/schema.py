@@ -8,12 +8,13 @@ from urllib.parse import urlsplit
 
 from ..core import Pool, PoolError
 from ..core import config as core
-from ..swarm import MAX_NAME_BYTES
+from ..swarm import MAX_NAME_BYTES, MULTICAST_PORT, UNICAST_PORT
 from . import dhcp, failover, names
 from .addresses import NETWORK
 from .durations import Seconds
 from .hook_events import EVENT_NAMES
 from .listen_address import parse_listen
+from .peer_hosts import check_peer_host
 from .policy import policy_problems
 from .setting import Check, Entries, Problem, Setting, Settings
 from .value_types import BOOLEAN, INTERFACE, PATH, STORE, BadValue, Choice, Integer, ListOf, Text, excerpt
@@ -22,6 +23,7 @@ MAX_BLOCK_BITS = 7
 MAX_CLIENT_INTERFACES = 256  # each needs two sockets
 MAX_SPARE_LEASES = 65536  # more would be most of a pool
 MAX_HTTP_NAMES = 16
+MAX_PEERS = 64  # naming one member is enough
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
 _NODE_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?", re.ASCII)
 _YEAR_S = 366 * 86400
@@ -70,6 +72,7 @@ def check_address(text: str) -> None:
 SERVER_INTERFACE = Setting(
     "server-interface", INTERFACE, "server0",
     "Interface for traffic between servers. It needs no IPv4 address and may appear after startup",
+    "server0; if that does not exist and `swarm.peers` is set, the first client interface",
     example="bat0", flags=("-i", "--server-interface"),
     flag_help="interface for traffic between servers; needs no IPv4 address",
 )  # fmt: skip
@@ -158,6 +161,18 @@ KEY_MODE = Setting(
     '"strict" accepts only authenticated peers; "mixed" also accepts others, for rolling out a peer authentication key',
     flags=("--key-mode",), reloadable=True,
     flag_help="accept only authenticated peers (strict), or others too (mixed)",
+)  # fmt: skip
+PEERS: Setting[tuple[str, ...]] = Setting(
+    "swarm.peers", ListOf(Text("an IP address or a host name", "HOST", check_peer_host), MAX_PEERS), (),
+    f"Servers that multicast does not reach, {MAX_PEERS} at most. Naming one member of the swarm is enough, and this "
+    "server's own addresses are ignored. Requires `swarm.key-file`",
+    "none", example=["10.2.0.2"], flags=("--peer",), reloadable=True,
+    flag_help="address or name of a server in another network; needs the key; repeatable",
+)  # fmt: skip
+ROUTED_PORT = Setting(
+    "swarm.routed-port", Integer(0, 65535, "PORT"), 1236,
+    "UDP port for servers that are reached by address. Must be the same on all nodes. Every node with a key and "
+    "without etcd listens on it; 0 turns that off",
 )  # fmt: skip
 REPLICAS = Setting(
     "swarm.replicas", Integer(0, core.MAX_REPLICAS), core.DEFAULT_REPLICAS,
@@ -380,7 +395,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
-    WAIT_FOR_POLICY,
+    WAIT_FOR_POLICY, PEERS, ROUTED_PORT,
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
@@ -453,4 +468,23 @@ def _check_registry(settings: Settings) -> list[Problem]:
     return problems
 
 
-CHECKS: tuple[Check, ...] = (_check_timeouts, _check_pool, _missing_prerequisites, _check_registry, policy_problems)
+def _check_peers(settings: Settings) -> list[Problem]:
+    """Validate the settings for routed peers, which require a key and a port, and exclude etcd."""
+    problems = []
+    if settings[ROUTED_PORT] in (MULTICAST_PORT, UNICAST_PORT):
+        problems.append(Problem("is a port of the server interface; choose another", ROUTED_PORT.place))
+    if not settings[PEERS]:
+        return problems
+    if settings[KEY_FILE] is None or settings[KEY_MODE] != "strict":
+        reason = "needs a key in strict mode, because peer traffic is routed; set --key-file (swarm.key-file)"
+        problems.append(Problem(reason, PEERS.place))
+    if settings[REGISTRY_ENDPOINTS]:
+        problems.append(Problem("cannot be combined with a registry; remove one of them", PEERS.place))
+    if not settings[ROUTED_PORT]:
+        problems.append(Problem("needs a port, but swarm.routed-port is 0", PEERS.place))
+    return problems
+
+
+CHECKS: tuple[Check, ...] = (
+    _check_timeouts, _check_pool, _missing_prerequisites, _check_registry, _check_peers, policy_problems,
+)  # fmt: skip

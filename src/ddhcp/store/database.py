@@ -50,6 +50,9 @@ class Store(Protocol):
     def load(self) -> StoreContents:
         """Return the lease store contents at opening time. Call once, before the first commit."""
 
+    def reread(self) -> StoreContents:
+        """Return what is committed now, also after :meth:`hand_over`. Raises sqlite3.Error or OSError."""
+
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write a batch of store changes atomically and durably. Raises sqlite3.Error or OSError.
 
@@ -71,6 +74,10 @@ class MemoryStore:
 
     def load(self) -> StoreContents:
         """Return no leases, as the in-memory store keeps nothing across restarts."""
+        return StoreContents()
+
+    def reread(self) -> StoreContents:
+        """Return no leases."""
         return StoreContents()
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
@@ -149,6 +156,20 @@ class SqliteStore:
         """Return the lease store contents at opening time."""
         contents, self._contents = self._contents, StoreContents()
         return contents
+
+    def reread(self) -> StoreContents:
+        """Read the committed contents through a read-only connection, which does not block the writer."""
+        try:
+            if not self.path.stat().st_size:
+                return StoreContents()
+        except FileNotFoundError:  # the writer's next commit creates it again
+            return StoreContents()
+        uri = f"{self.path.absolute().as_uri()}?mode=ro"
+        with contextlib.closing(sqlite3.connect(uri, timeout=_BUSY_TIMEOUT_S, isolation_level=None, uri=True)) as db:
+            db.execute("begin")  # all tables as of one commit
+            clock = read_clock(db)  # the writer may have followed a step of the wall clock
+            offset = clock[1] if clock is not None and clock[0] and clock[0] == boot_id() else self._wall_minus_boot
+            return read_contents(db, BlockKeys(self._pool), -offset)
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write changes in one synced transaction. Returns True if the database had to be recreated."""

@@ -25,7 +25,7 @@ PROBLEM_NAMES = (
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
-    "clients-refused", "addresses-contested", "other-server",
+    "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -73,6 +73,9 @@ class DaemonState:
     ddns_backlog: int = 0
     was_store_corrupt: bool = False
     clients_without_policy: tuple[str, ...] = ()
+    routed_port_error: str = ""
+    peers_unresolved: tuple[str, ...] = ()
+    is_broken: bool = False
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -128,6 +131,16 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
         )  # fmt: skip
+    if daemon.routed_port_error:
+        yield Problem(
+            "routed-port-closed", FAILING, f"The servers of swarm.peers are out of reach: {daemon.routed_port_error}."
+        )
+    if daemon.peers_unresolved:
+        yield Problem(
+            "peer-unresolved", WARNING,
+            f"Names in swarm.peers cannot be resolved: {listed(daemon.peers_unresolved)}. Earlier answers stay in use. "
+            "Check the spelling and the name server, or give IP addresses.",
+        )  # fmt: skip
     is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
         yield Problem(
@@ -146,6 +159,12 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
 
 
 def _store(daemon: DaemonState) -> Iterable[Problem]:
+    if daemon.is_broken:
+        yield Problem(
+            "rebuilding", FAILING,
+            "After an internal error this node serves nobody until it has read its lease store again. If that lasts, "
+            "check the disk; the log has the cause.",
+        )  # fmt: skip
     if daemon.store_error is not None:
         yield Problem(
             "store-failing", FAILING,

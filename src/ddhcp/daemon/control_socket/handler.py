@@ -31,7 +31,8 @@ class ControlHandler:
 
     ``effect_runner`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
     daemon's own, for resetting. ``stop(reason, now)`` shuts down gracefully. ``history(arguments)`` queries the lease
-    history. ``reload()`` reloads the configuration, and fails with ValueError.
+    history. ``reload()`` reloads the configuration, and fails with ValueError. ``is_broken()``: the node awaits a
+    rebuild.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class ControlHandler:
         reload: Callable[[], Deferred[dict[str, object]]],
         history: Callable[[Arguments], Deferred[Answer]],
         config: ConfigManager,
+        is_broken: Callable[[], bool] = lambda: False,
     ) -> None:
         self._node = node
         self.shared_config = config
@@ -60,6 +62,7 @@ class ControlHandler:
         self._statistics = statistics
         self._effect_runner = effect_runner
         self._stop = stop
+        self._is_broken = is_broken
         self._reload = reload
         self.history = history
         self.was_store_corrupt = False
@@ -111,14 +114,17 @@ class ControlHandler:
         """Return the daemon state that health checks need."""
         up, waiting = self._links.clients_up(), self._links.clients_without_policy()
         return DaemonState(
-            server_interface=self._links.server_name,
-            server_link_up=self._links.server_is_up,
-            server_link_error=self._links.server_link_error,
+            server_interface=self._links.peers.name,
+            server_link_up=self._links.peers.is_up,
+            server_link_error=self._links.peers.error,
+            routed_port_error=self._links.peers.port_error,
+            peers_unresolved=self._links.peers.unresolved(),
             client_interfaces=tuple(up),
             clients_missing=tuple(name for name in self._links.client_names if name not in (*up, *waiting)),
             clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
             store_error=self._effect_runner.store_error,
+            is_broken=self._is_broken(),
             was_store_corrupt=self.was_store_corrupt,
             uptime_s=boot_time() - self._began_at,
             hooks_dropped=self._hooks.dropped_recently() if self._hooks is not None else 0,

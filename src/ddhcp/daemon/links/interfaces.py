@@ -12,6 +12,8 @@ import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+LINK_LOCAL = b"\xfe\x80"  # the first bytes of an IPv6 link-local address
+
 _NETLINK_GET_STRICT_CHK = 12  # the kernel answers only for the interface asked for (Linux 4.20)
 _SOL_NETLINK = 270
 _RTMGRP_LINK = 0x1
@@ -29,6 +31,7 @@ _IFLA_LINK, _IFLA_LINKINFO, _IFLA_LINK_NETNSID, _IFLA_INFO_KIND = 5, 18, 37, 1
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_FLAGS = 1, 2, 8
 _IFF_UP = 0x1
 _IFF_RUNNING = 0x40
+_IFA_F_NODAD = 0x02
 _IFA_F_DADFAILED = 0x08
 _IFA_F_TENTATIVE = 0x40
 _HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence number, port
@@ -49,8 +52,8 @@ _TIMEOUT_S = 2.0  # a safeguard; the kernel replies immediately
 class Interface:
     """A snapshot of a network interface.
 
-    The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. The IPv6 link-local
-    address (16 bytes) is set only once it is usable.
+    The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. ``link_locals``:
+    the usable IPv6 link-local addresses (16 bytes). ``link_local``: the interface's own among them, once it is usable.
     """
 
     name: str
@@ -62,6 +65,7 @@ class Interface:
     link_local: bytes | None
     more_ipv4: tuple[tuple[int, int], ...] = ()
     parent: int = 0  # of a macvlan or ipvlan device: the index of the interface whose link it shares
+    link_locals: tuple[bytes, ...] = ()
 
 
 def get_interface(name: str) -> Interface | None:
@@ -81,7 +85,7 @@ def get_interface(name: str) -> Interface | None:
         _, _, index, flags, _ = _LINK_INFO.unpack_from(body)
         attributes = dict(read_attributes(body, _LINK_INFO.size))
         mac = attributes.get(_IFLA_ADDRESS, b"")
-        ipv4, link_local = _addresses(kernel, index)
+        ipv4, link_locals = _addresses(kernel, index)
     return Interface(
         name=name,
         index=index,
@@ -89,10 +93,29 @@ def get_interface(name: str) -> Interface | None:
         mtu=_UINT32.unpack(attributes[_IFLA_MTU])[0] if _IFLA_MTU in attributes else _DEFAULT_MTU,
         is_up=bool(flags & _IFF_UP and flags & _IFF_RUNNING),
         ipv4=ipv4[0] if ipv4 else None,
-        link_local=link_local,
+        link_local=_own_link_local(link_locals, mac),
         more_ipv4=tuple(ipv4[1:]),
         parent=_parent(attributes),
+        link_locals=tuple(address for address, flags in link_locals.items() if not flags & _IFA_F_TENTATIVE),
     )
+
+
+def eui64_address(mac: bytes) -> bytes:
+    """Return the link-local address that derives from a MAC address (RFC 4291, appendix A)."""
+    return LINK_LOCAL + bytes(6) + bytes([mac[0] ^ 2]) + mac[1:3] + b"\xff\xfe" + mac[3:]
+
+
+def _own_link_local(flags_of: dict[bytes, int], mac: bytes) -> bytes | None:
+    """Choose the address least likely to move to another host, such as VRRP's fe80::1. None while it is tentative."""
+
+    def doubts(address: bytes) -> tuple[bool, ...]:
+        is_derived = len(mac) == 6 and address == eui64_address(mac)
+        is_short = not any(address[8:12])  # chosen by a person
+        flags = flags_of[address]
+        return not is_derived, is_short, bool(flags & _IFA_F_NODAD), bool(flags & _IFA_F_TENTATIVE)
+
+    best = min(reversed(flags_of), key=doubts, default=None)  # the kernel lists the newest first
+    return None if best is None or flags_of[best] & _IFA_F_TENTATIVE else best
 
 
 def _parent(attributes: dict[int, bytes]) -> int:
@@ -118,10 +141,10 @@ def interface_with_address(address: bytes) -> str | None:
     return None
 
 
-def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]], bytes | None]:
-    """The IPv4 addresses with their prefix lengths, and the usable IPv6 link-local address of an interface."""
+def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]], dict[bytes, int]]:
+    """An interface's IPv4 addresses with their prefix lengths, and its IPv6 link-local ones with their flags."""
     ipv4: list[tuple[int, int]] = []
-    link_local: bytes | None = None
+    link_locals: dict[bytes, int] = {}
     query = _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)
     for kind, body in kernel.request(_RTM_GETADDR, _NLM_F_DUMP, query):
         if kind != _RTM_NEWADDR:
@@ -135,14 +158,9 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]]
         flags = _UINT32.unpack(attributes[_IFA_FLAGS])[0] if _IFA_FLAGS in attributes else low_flags
         if family == socket.AF_INET and len(address) == 4:
             ipv4.append((int.from_bytes(address, "big"), prefix_len))
-        elif (
-            family == socket.AF_INET6
-            and link_local is None
-            and address[:2] == b"\xfe\x80"
-            and not flags & (_IFA_F_TENTATIVE | _IFA_F_DADFAILED)
-        ):
-            link_local = address
-    return ipv4, link_local
+        elif family == socket.AF_INET6 and address.startswith(LINK_LOCAL) and not flags & _IFA_F_DADFAILED:
+            link_locals[address] = flags
+    return ipv4, link_locals
 
 
 class NetlinkClient:

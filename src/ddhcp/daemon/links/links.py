@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import errno
 import logging
+import math
 import selectors
-import socket
 from collections.abc import Callable, Iterable, MutableMapping
 from dataclasses import replace
 from functools import partial
-from typing import Protocol
 
 from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
-from ...core.identity.peer import address_text
 from ...dhcp.constants import BROADCAST_ADDRESS
 from ...system.clock import boot_time
 from ..logs.event_log import EventLog
@@ -24,68 +21,43 @@ from .arp_probe import ArpProber
 from .client_link import BATCH, ClientSockets, describe_socket_error
 from .icmp_probe import IcmpProber
 from .interfaces import ChangeMonitor, Interface, get_interface
-from .ipv6 import diagnose_link_local
+from .link_states import UP, LinkStates, interface_fault
+from .peer_links import PeerLinks
 from .receive_queue import ReceiveQueue
-from .routed_link import RoutedLink, interface_for_address
 from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
-from .server_link import ServerLink
 
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
 DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS servers
-# Send errors that mean the link is down, which is reported separately.
-_LINK_ERRORS = (errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, errno.ENXIO, errno.EADDRNOTAVAIL)
 _NO_RELAY = bytes(4)
+_NO_IPV4 = "it has no IPv4 address"
 _NO_POLICY = "the configuration has no subnet for it yet (swarm.wait-for-policy)"
 READ_FOR_S = 0.05  # longest time spent draining a flooded socket before replying
 
 Feed = Callable[[e.Event, float], None]
 
 
-class RegistryChannel(Protocol):
-    """An asynchronous connection to etcd, where nodes without a common link claim address blocks."""
-
-    address: bytes | None
-    address_problem: str
-
-    def start(self) -> None:
-        """Begin to serve requests to the etcd registry."""
-
-    def fileno(self) -> int:
-        """Return a descriptor that is readable while etcd responses are pending."""
-
-    def ask(self, request: f.AskRegistry, /) -> None:
-        """Queue a request to the etcd registry."""
-
-    def take(self) -> list[e.RegistryAnswered]:
-        """Remove and return the pending etcd responses."""
-
-    def close(self) -> None:
-        """Close the connection to the etcd registry."""
-
-
 class Links:
-    """Manages the inter-server link and the client links of one node.
+    """Manages the client links of one node, and drives its links to ``peers``.
 
-    Sockets are registered in ``selector`` with callbacks that take the time. The owner must set ``feed(event, now)``,
-    which receives all link events.
+    Sockets are registered in ``selector`` with callbacks that take the time. ``feed(event, now)`` receives all
+    link events.
 
     ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
     existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
-    change. With a ``registry``, peers use routed unicast instead of the server interface. ``is_routed(name)``: whether
-    unicast replies to requests from that interface follow the routing table. ``lacks_policy(interface)``: whether
-    it must not be served yet.
+    change. ``is_routed(name)``: whether unicast replies to requests from that interface follow the routing table.
+    ``lacks_policy(interface)``: whether it must not be served yet.
     """
 
     def __init__(
         self,
         selector: selectors.BaseSelector,
         log: EventLog,
+        feed: Feed,
         *,
-        server_interface: str,
+        peers: PeerLinks,
         client_interfaces: Iterable[str],
         counters: MutableMapping[str, int],
-        registry: RegistryChannel | None = None,
         detect_defaults: Callable[[Interface], Surroundings] | None = None,
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
@@ -101,34 +73,19 @@ class Links:
         self._selector = selector
         self._log = log
         self._counters = counters
-        self.feed: Feed = lambda event, now: None
-        self.server_name = server_interface
+        self._feed = feed
+        self.peers = peers
         self.client_names = tuple(client_interfaces)
-        self._server: ServerLink | None = None
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._is_known = is_known
         self._routes = ReversePathCheck()
         self._queues: dict[str, ReceiveQueue] = {}  # backlog per overloaded interface
-        self._states: dict[str, str] = {}
-        self._rescan_at: float | None = None
+        self._states = LinkStates("client", log, counters)
+        self._rescan_at = math.inf
         self._probers: dict[str, ArpProber] = {}
-        self._registry = registry
-        if registry is not None:
-            registry.start()
-            self._watch(registry.fileno(), self._on_registry)
         self._monitor = ChangeMonitor()
         self._watch(self._monitor.fileno(), self._on_change)
-
-    @property
-    def server_is_up(self) -> bool:
-        """Whether the inter-server link can carry packets."""
-        return self._server is not None
-
-    @property
-    def server_link_error(self) -> str:
-        """The reason why the inter-server link is down, or ""."""
-        return "" if self._server is not None else self._states.get(self.server_name, "")
 
     def clients_up(self) -> list[str]:
         """The sorted names of the active client interfaces."""
@@ -136,7 +93,7 @@ class Links:
 
     def clients_without_policy(self) -> list[str]:
         """The names of the client interfaces that are usable, but wait for a policy."""
-        return [name for name in self.client_names if self._states.get(name) == _NO_POLICY]
+        return [name for name in self.client_names if self._states.by_name.get(name) == _NO_POLICY]
 
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve DHCP on an interface whose sockets are open already."""
@@ -150,19 +107,21 @@ class Links:
         self.client_names = tuple(names)
         for name in [name for name in self._clients if name not in self.client_names]:
             self._close_client(self._clients[name])
-            self._states.pop(name, None)
-            self.feed(e.ClientLinkDown(name), now)
+            self._states.by_name.pop(name, None)
+            self._feed(e.ClientLinkDown(name), now)
         self.rescan(now)
 
-    def announce_adopted(self, now: float) -> None:
-        """Send the core a link-up event for each client interface that was opened before the event loop started."""
+    def announce_clients(self, now: float) -> None:
+        """Report the open client interfaces to a new core. The next :meth:`rescan` reports the server link."""
+        self._reported.clear()
+        self.peers.forget_reports()
         for sockets in self._clients.values():
             if not self._lacks_policy(sockets.interface):
                 self._report_client(sockets, now)
 
-    def deadline(self) -> float | None:
-        """Return when :meth:`rescan` is next due to check the interfaces, or None."""
-        return self._rescan_at
+    def deadline(self) -> float:
+        """Return when :meth:`rescan` is next due to check the interfaces."""
+        return min(self._rescan_at, self.peers.deadline())
 
     def rescan_soon(self) -> None:
         """Make :meth:`rescan` due at once."""
@@ -192,7 +151,7 @@ class Links:
             self._counters["daemon.receive_errors"] += 1
             return
         for event in events:
-            self.feed(event, now)
+            self._feed(event, now)
 
     def _on_arp(self, name: str, now: float) -> None:
         prober = self._probers.get(name)
@@ -206,7 +165,7 @@ class Links:
                 self._counters["daemon.receive_errors"] += 1
             if event is None:
                 break
-            self.feed(event, now)
+            self._feed(event, now)
         if prober.is_done(now):  # closed lazily: an open socket only costs when frames arrive
             self._close_prober(name)
 
@@ -223,15 +182,11 @@ class Links:
             self._icmp.close()
         if self._routed is not None:
             self._routed.close()
-        if self._server is not None:
-            self._close_server()
+        self.peers.close()
         for sockets in list(self._clients.values()):
             self._close_client(sockets)
         self._unwatch(self._monitor.fileno())
         self._monitor.close()
-        if self._registry is not None:
-            self._unwatch(self._registry.fileno())
-            self._registry.close()
 
     def _watch(self, descriptor: int, callback: Callback) -> None:
         self._selector.register(descriptor, selectors.EVENT_READ, callback)
@@ -248,18 +203,13 @@ class Links:
             if isinstance(effect, f.SendDhcp):
                 self._reply(effect)
             elif isinstance(effect, (f.SendUnicast, f.SendMulticast)):
-                if self._server is not None:
-                    self._server.send(effect)
-                elif isinstance(effect, f.SendMulticast):  # the link went down during the commit
-                    self.feed(e.SendFailed(), now)
+                self.peers.send(effect, now)
             elif isinstance(effect, f.ProbeAddress):
                 self._probe(effect, now)
-            elif isinstance(effect, f.AskRegistry) and self._registry is not None:
-                self._registry.ask(effect)
+            elif isinstance(effect, f.AskRegistry):
+                self.peers.ask_registry(effect)
         except OSError as error:
-            self._record_send_error(error)
-            if isinstance(effect, f.SendMulticast):
-                self.feed(e.SendFailed(), now)
+            self._states.send_failed(error)
 
     def _reply(self, effect: f.SendDhcp) -> None:
         sockets = self._clients.get(effect.link)
@@ -274,51 +224,20 @@ class Links:
 
     def flush(self) -> None:
         """Send all queued replies, probes and peer messages."""
-        if self._server is not None:
-            for error in self._server.flush():
-                self._record_send_error(error)
+        self.peers.flush()
         for sockets in self._clients.values():
             for error in sockets.flush():
-                self._record_send_error(error)
+                self._states.send_failed(error)
         for prober in self._probers.values():
             for error in prober.flush():
-                self._record_send_error(error)
-
-    def _record_send_error(self, error: OSError) -> None:
-        """Count a failed send, and log it unless the link is down."""
-        self._counters["daemon.send_errors"] += 1
-        if error.errno not in _LINK_ERRORS:
-            self._log.write(logging.WARNING, "send-failed", {"error": error.strerror})
-
-    def _on_swarm(self, sock: socket.socket, now: float) -> None:
-        server = self._server
-        if server is None or sock not in server.sockets:
-            return
-        try:
-            events = server.receive(sock)
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return
-        for event in events:
-            if self._server is not server:
-                return  # the link was closed or reopened meanwhile
-            if not event.source.startswith(server.sources):
-                self._counters["daemon.foreign_sources"] += 1
-                continue
-            self.feed(event, now)
-
-    def _on_registry(self, now: float) -> None:
-        for answer in self._registry.take() if self._registry is not None else ():
-            self.feed(answer, now)
-        if self._server is None:  # this node's address may be known now
-            self.rescan(now)
+                self._states.send_failed(error)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
         events = self._receive(sockets)
         name = sockets.interface.name
         if len(events) == BATCH or name in self._queues:
             events = self._prioritize(name, sockets, events, now)
-        feed = self.feed
+        feed = self._feed
         carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
         for event in events:
             if carrier is not sockets.interface and event.destination != BROADCAST_ADDRESS:
@@ -374,91 +293,32 @@ class Links:
 
     def _on_change(self, now: float) -> None:
         deleted = self._monitor.drain()
-        server = self._server
-        if server is not None and (deleted is None or server.interface.index in deleted):
-            self._close_server()
-            self.feed(e.ServerLinkDown(), now)
+        self.peers.on_deleted(deleted, now)
         for sockets in list(self._clients.values()):
             if deleted is None or sockets.interface.index in deleted:
                 self._close_client(sockets)
-                self.feed(e.ClientLinkDown(sockets.interface.name), now)
+                self._feed(e.ClientLinkDown(sockets.interface.name), now)
         self.rescan(now)
 
     def rescan(self, now: float) -> None:
         """Open and close sockets to match the current state of the interfaces."""
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
-        are_up = [self._refresh_server(now)]
+        are_up = [self.peers.refresh(now)]
         are_up += [self._refresh_client(name, now) for name in self.client_names]
         if all(are_up):
-            self._rescan_at = now + DETECT_DEFAULTS_S if self._detect_defaults is not None and self._clients else None
-
-    def _log_state(self, kind: str, name: str, state: str) -> None:
-        """Log a link's state if it changed."""
-        if self._states.get(name) == state:
-            return
-        self._states[name] = state
-        if state == "up":
-            self._log.write(logging.INFO, f"{kind}-link-up", {"interface": name})
-        else:
-            self._log.write(logging.WARNING, f"{kind}-link-down", {"interface": name, "because": state})
-
-    def _refresh_server(self, now: float) -> bool:
-        name = self.server_name
-        if self._registry is None:
-            interface = get_interface(name)
-            fault = _fault(interface) or _server_fault(interface)
-        elif self._registry.address is None:
-            name = self.server_name = "registry"
-            interface, fault = None, self._registry.address_problem
-        else:
-            name = self.server_name = address_text(self._registry.address)
-            interface = interface_for_address(self._registry.address)
-            fault = None if interface is not None else "this machine does not have that address"
-        if interface is None or interface.link_local is None or fault is not None:
-            if self._server is not None:
-                self._close_server()
-                self.feed(e.ServerLinkDown(), now)
-            self._log_state("server", name, fault or "")
-            return False
-        if self._server is not None and self._server.interface.index == interface.index:
-            before = self._server.interface
-            if (before.mac, before.link_local) != (interface.mac, interface.link_local):
-                self._server.interface = interface
-                self.feed(e.ServerLinkUp(interface.mac, interface.link_local), now)
-            return True
-        if self._server is not None:
-            self._close_server()
-            self.feed(e.ServerLinkDown(), now)
-        try:
-            server = ServerLink(interface) if self._registry is None else RoutedLink(interface)
-        except OSError as error:
-            self._log_state("server", name, error.strerror or str(error))
-            return False
-        self._server = server
-        for sock in server.sockets:
-            self._watch(sock.fileno(), partial(self._on_swarm, sock))
-        self._log_state("server", name, "up")
-        self.feed(e.ServerLinkUp(interface.mac, interface.link_local), now)
-        return True
-
-    def _close_server(self) -> None:
-        assert self._server is not None
-        for sock in self._server.sockets:
-            self._unwatch(sock.fileno())
-        self._server.close()
-        self._server = None
+            self._rescan_at = now + DETECT_DEFAULTS_S if self._detect_defaults and self._clients else math.inf
 
     def _refresh_client(self, name: str, now: float) -> bool:
         interface = get_interface(name)
         sockets = self._clients.get(name)
-        fault = _fault(interface) or _client_fault(interface)
-        if interface is not None and fault is None and self._lacks_policy(interface):
-            fault = _NO_POLICY
-        if interface is None or fault is not None:
+        fault = interface_fault(interface)
+        if interface is not None and not fault:
+            fault = _NO_IPV4 if not interface.ipv4 else _NO_POLICY if self._lacks_policy(interface) else ""
+        if interface is None or fault:
             if sockets is not None:
                 self._close_client(sockets)
-                self.feed(e.ClientLinkDown(name), now)
-            self._log_state("client", name, fault or "")
+                self._feed(e.ClientLinkDown(name), now)
+            self._states.note(name, fault)
             return False
         if sockets is not None and sockets.interface.index == interface.index:
             sockets.interface = interface
@@ -469,10 +329,10 @@ class Links:
         try:
             sockets = ClientSockets(interface)
         except OSError as error:
-            self._log_state("client", name, describe_socket_error(error))
+            self._states.note(name, describe_socket_error(error))
             return False
         self.adopt_client(sockets)
-        self._log_state("client", name, "up")
+        self._states.note(name, UP)
         self._report_client(sockets, now)
         return True
 
@@ -486,7 +346,7 @@ class Links:
             self._reported[link.name] = link
             if before is None or before.addresses != link.addresses:
                 self._on_network(sockets.interface)
-            self.feed(e.ClientLinkUp(link), now)
+            self._feed(e.ClientLinkUp(link), now)
 
     def _close_client(self, sockets: ClientSockets) -> None:
         self._reported.pop(sockets.interface.name, None)
@@ -495,22 +355,3 @@ class Links:
         sockets.close()
         del self._clients[sockets.interface.name]
         self._queues.pop(sockets.interface.name, None)
-
-
-def _fault(interface: Interface | None) -> str | None:
-    """Return why an interface is unusable, or None."""
-    if interface is None:
-        return "there is no such interface; `ip link` lists the existing ones"
-    return None if interface.is_up else "the interface is down or has no carrier"
-
-
-def _server_fault(interface: Interface | None) -> str | None:
-    assert interface is not None
-    if not interface.mac:
-        return "it has no Ethernet address"
-    return None if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
-
-
-def _client_fault(interface: Interface | None) -> str | None:
-    assert interface is not None
-    return None if interface.ipv4 else "it has no IPv4 address"

@@ -13,12 +13,14 @@ from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
 from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
-from .interfaces import Interface
+from .interfaces import LINK_LOCAL, Interface
 
 BATCH = 64  # datagrams read per socket and loop iteration
 _RECEIVE_BUFFER_BYTES = 1 << 20
 _NAME: Final = struct.Struct("@HH4x16sI")  # struct sockaddr_in6: family, port in network byte order, address, scope
 _SENDER: Final = struct.Struct("@8x16s4x")
+_IPV4_SENDER: Final = struct.Struct("@4x4s20x")  # a struct sockaddr_in, in the same space
+IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 
 
 def open_socket(interface: str | None) -> socket.socket:
@@ -26,10 +28,15 @@ def open_socket(interface: str | None) -> socket.socket:
     sock = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, interface is not None)
     # Without SO_REUSEADDR a second node on this interface is refused instead of taking our datagrams.
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
-    enable_timestamps(sock)
     if interface is not None:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+    return prepare_socket(sock)
+
+
+def prepare_socket(sock: socket.socket) -> socket.socket:
+    """Give a socket the receive buffer and timestamps that peer traffic needs, and return it."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
+    enable_timestamps(sock)
     return sock
 
 
@@ -39,9 +46,10 @@ def socket_name(address: bytes, port: int, index: int = 0) -> bytes:
 
 
 class PeerReceiver:
-    """Receives peer datagrams in batches."""
+    """Receives peer datagrams in batches. ``is_ipv4``: from sockets of the family AF_INET."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_ipv4: bool = False) -> None:
+        self._is_ipv4 = is_ipv4
         # The extra byte lets the core detect oversized datagrams.
         self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, STAMP.size)
 
@@ -53,7 +61,11 @@ class PeerReceiver:
         except ConnectionRefusedError:
             return []
         payload = slots.payload
-        sources = slots.socket_addresses(len(received), _SENDER)
+        sources: list[tuple[bytes, ...]]
+        if self._is_ipv4:
+            sources = [(IPV4_MAPPED + name[0],) for name in slots.socket_addresses(len(received), _IPV4_SENDER)]
+        else:
+            sources = slots.socket_addresses(len(received), _SENDER)
         stamps = slots.ancillary_data(len(received), STAMP)
         events = []
         start = 0
@@ -73,7 +85,7 @@ class ServerLink:
     Raises OSError if a socket cannot be opened.
     """
 
-    sources = b"\xfe\x80"  # link-local
+    sources = LINK_LOCAL
 
     def __init__(self, interface: Interface) -> None:
         self.interface = interface
@@ -82,6 +94,7 @@ class ServerLink:
         self._outgoing = SendQueue(self.unicast, BATCH, MAX_DATAGRAM, _NAME.size)
 
     def _open(self, interface: Interface) -> None:
+        assert interface.link_local is not None
         groups = {False: MULTICAST_GROUP, True: DDHCP_GROUP}  # keyed by "for ddhcp nodes only"
         self._groups = {each: socket.inet_ntop(socket.AF_INET6, group) for each, group in groups.items()}
         self.multicast, self.ddhcp_multicast = open_socket(interface.name), open_socket(interface.name)
@@ -91,7 +104,9 @@ class ServerLink:
             for sock, group in ((self.multicast, MULTICAST_GROUP), (self.ddhcp_multicast, DDHCP_GROUP)):
                 sock.bind((socket.inet_ntop(socket.AF_INET6, group), MULTICAST_PORT, 0, interface.index))
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group + index)
-            self.unicast.bind(("::", UNICAST_PORT, 0, 0))
+            # Left to itself, the kernel may send from a virtual address, which moves between hosts.
+            source = socket.inet_ntop(socket.AF_INET6, interface.link_local)
+            self.unicast.bind((source, UNICAST_PORT, 0, interface.index))
             self.unicast.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
             self.unicast.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 1)
         except OSError:
@@ -133,6 +148,8 @@ def check_at_start(interface: Interface) -> None:
     try:
         ServerLink(interface).close()
     except OSError as error:
+        if error.errno == errno.EADDRNOTAVAIL:  # the address was removed just now
+            return
         if error.errno == errno.EADDRINUSE:
             why = f"UDP ports {MULTICAST_PORT} and {UNICAST_PORT} are taken by another node; stop that one first"
         elif error.errno in (errno.EPERM, errno.EACCES):

@@ -263,6 +263,10 @@ EVENTS: tuple[LogEvent, ...] = (
         "Compare ddhcpctl options on both.", address="peer's IPv4 address", link=LINK,
     ),
     # --- links
+    _event(
+        "routed-port-closed", _I, "The port for routed peers cannot be opened. Only servers on other links need it.",
+        because="cause",
+    ),
     _event("server-link-up", _I, "The interface for traffic between servers is up.", interface=INTERFACE),
     _event(
         "server-link-down", _W, "The interface for traffic between servers is down or unusable.", interface=INTERFACE,
@@ -407,8 +411,22 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event("http-error", _E, "An error occurred in the HTTP server.", error=ERROR, where=WHERE),
     _event(
-        "internal-error", _E, "An event handler raised an exception. The event is dropped and the daemon continues.",
+        "internal-error", _E, "An event handler raised an exception. The event is dropped, and the state is checked.",
         "Please report this bug with the traceback.", where=WHERE, error=ERROR,
+    ),
+    _event(
+        "sender-muted", _W, "A packet caused an internal error, so its sender is ignored for a while.",
+        "Please report this bug, with a capture of the packet.", sender="MAC address of a client, or address of a peer",
+        seconds="for how long",
+    ),
+    _event(
+        "invariant-violated", _E, "An internal error left the state inconsistent. It is rebuilt from the lease store.",
+        "Please report this bug with the log.", error=ERROR,
+    ),
+    _event("state-rebuilt", _W, "The node has started again from its lease store.", leases=LEASES),
+    _event(
+        "rebuild-failed", _E, "The lease store cannot be read, so the node serves nobody. This is retried.",
+        "Check the disk, or restart the daemon.", error=ERROR,
     ),
 )  # fmt: skip
 BY_NAME: Mapping[str, LogEvent] = {event.name: event for event in EVENTS}

@@ -1,0 +1,120 @@
+"""Resolve the hosts of ``swarm.peers`` to addresses, without blocking the event loop."""
+
+from __future__ import annotations
+
+import math
+import socket
+from collections.abc import Callable, Iterable
+from functools import partial
+from ipaddress import IPv6Address
+from typing import Final
+
+from ...settings.peer_hosts import bare_host
+from ...system.clock import boot_time
+from ..runtime.deferred import Deferred
+from .interfaces import interface_with_address
+
+REFRESH_S: Final = 60.0
+RETRY_S: Final = 5.0  # after a failure; at boot the name server is often not up yet
+FIRST_ANSWER_S: Final = 3.0  # how long the start waits for a name
+MAX_ADDRESSES: Final = 4  # per name and address family
+
+Addresses = tuple[bytes, ...]
+RunInThread = Callable[[Callable[[], Addresses]], Deferred[Addresses]]
+
+
+def resolve(name: str) -> Addresses:
+    """Return the routable addresses of a host name, 16 bytes each. Blocks. Raises OSError."""
+    answers = socket.getaddrinfo(name.encode(), None, type=socket.SOCK_DGRAM)  # bytes need no IDNA codec
+    found = sorted({_parse(str(answer[4][0])) for answer in answers}, key=int)
+    ipv4 = [each for each in found if each.ipv4_mapped and _is_unicast(each)]
+    ipv6 = [each for each in found if not each.ipv4_mapped and _is_unicast(each) and not each.is_link_local]
+    if not ipv4 and not ipv6:
+        raise OSError("it has no routable address")
+    return tuple(each.packed for each in (*ipv4[:MAX_ADDRESSES], *ipv6[:MAX_ADDRESSES]))
+
+
+def _parse(text: str) -> IPv6Address:
+    return IPv6Address(text if ":" in text else f"::ffff:{text}")
+
+
+def _is_unicast(address: IPv6Address) -> bool:
+    plain = address.ipv4_mapped or address
+    return not plain.is_multicast and not plain.is_unspecified
+
+
+def _is_own(address: bytes) -> bool:
+    parsed = IPv6Address(address)
+    plain = parsed.ipv4_mapped or parsed
+    return plain.is_loopback or interface_with_address(plain.packed) is not None
+
+
+class _Host:
+    """One entry of ``swarm.peers``. ``addresses``: the latest answer. ``due_at``: when it is looked up next."""
+
+    def __init__(self, text: str, now: float) -> None:
+        self.error = ""
+        self.addresses: Addresses = ()
+        self.due_at, self.awaited_until = now, now + FIRST_ANSWER_S
+        try:
+            self.addresses = (_parse(text).packed,)
+        except ValueError:
+            return
+        self.due_at, self.awaited_until = math.inf, now
+
+
+class NamedPeers:
+    """The configured peers. Each name has a thread of its own, so that a slow one delays no other.
+
+    ``on_answer(now)`` is called after each lookup.
+    """
+
+    def __init__(
+        self, run: RunInThread, on_answer: Callable[[float], None], lookup: Callable[[str], Addresses] = resolve
+    ) -> None:
+        self._run = run
+        self._on_answer = on_answer
+        self._lookup = lookup
+        self._hosts: dict[str, _Host] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._hosts)
+
+    def configure(self, hosts: Iterable[str], now: float) -> None:
+        """Replace the hosts. Those that stay keep their addresses."""
+        self._hosts = {host: self._hosts.get(host) or _Host(host, now) for host in map(bare_host, hosts)}
+
+    def addresses(self) -> Addresses:
+        """The known addresses without this machine's own, so that all nodes can share one list. Raises OSError."""
+        found = {address for host in self._hosts.values() for address in host.addresses}
+        return tuple(sorted(address for address in found if not _is_own(address)))
+
+    def unresolved(self) -> tuple[str, ...]:
+        """Each name whose latest lookup failed, with the reason."""
+        return tuple(f"{name} ({host.error})" for name, host in self._hosts.items() if host.error)
+
+    def awaited_until(self) -> float:
+        """Return until when a first answer is worth waiting for."""
+        return max((host.awaited_until for host in self._hosts.values()), default=-math.inf)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due."""
+        return min((host.due_at for host in self._hosts.values()), default=math.inf)
+
+    def run(self, now: float) -> None:
+        """Start the lookups that are due."""
+        for name, host in self._hosts.items():
+            if host.due_at <= now:
+                host.due_at = now + RETRY_S  # if no thread can be started
+                lookup = self._run(partial(self._lookup, name))
+                host.due_at = math.inf
+                lookup.then(partial(self._on_resolved, host))
+
+    def _on_resolved(self, host: _Host, outcome: Addresses | Exception) -> None:
+        now = boot_time()
+        host.awaited_until = -math.inf
+        if isinstance(outcome, Exception):  # the last answer stays: the name server may be at the site that failed
+            host.error, host.due_at = getattr(outcome, "strerror", None) or str(outcome), now + RETRY_S
+        else:
+            host.addresses, host.error, host.due_at = outcome, "", now + REFRESH_S
+        self._on_answer(now)

@@ -1,0 +1,336 @@
+"""The ways to other servers: the server interface, the routed port, and the registry.
+
+The core sees them as one server link. It is up while the server interface is usable, or while the routed port is open
+and this node has routed peers. A key alone does not count: a node whose interface is down would claim blocks unheard.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import selectors
+import socket
+from collections.abc import Callable, Iterable, MutableMapping
+from dataclasses import replace
+from functools import partial
+from typing import Final, Protocol
+
+from ...console.errors import StartError
+from ...core import effects as f
+from ...core import events as e
+from ...core.identity.peer import address_text
+from ...core.records import StoredNode
+from ..logs.event_log import EventLog
+from .interfaces import LINK_LOCAL, Interface, eui64_address, get_interface
+from .ipv6 import diagnose_link_local
+from .link_states import UP, LinkStates, interface_fault
+from .named_peers import NamedPeers, RunInThread
+from .routed_link import RoutedLink, interface_for_address
+from .routed_port import RoutedPort, describe_port_error
+from .server_link import ServerLink
+
+_MAC_BYTES: Final = 6
+
+
+class RegistryChannel(Protocol):
+    """An asynchronous connection to etcd, where nodes without a common link claim address blocks."""
+
+    address: bytes | None
+    address_problem: str
+
+    def start(self) -> None:
+        """Begin to serve requests to the etcd registry."""
+
+    def fileno(self) -> int:
+        """Return a descriptor that is readable while etcd responses are pending."""
+
+    def ask(self, request: f.AskRegistry, /) -> None:
+        """Queue a request to the etcd registry."""
+
+    def take(self) -> list[e.RegistryAnswered]:
+        """Remove and return the pending etcd responses."""
+
+    def close(self) -> None:
+        """Close the connection to the etcd registry."""
+
+
+class PeerLinks:
+    """Opens and closes the sockets for peer traffic, and passes its datagrams to ``feed`` and from the core.
+
+    With a ``registry``, peers use its routed unicast instead of the server interface. ``routed_port``: 0 for none.
+    ``stored``: this node's row of the store, to be set before the first :meth:`refresh`.
+    """
+
+    def __init__(
+        self,
+        selector: selectors.BaseSelector,
+        log: EventLog,
+        counters: MutableMapping[str, int],
+        feed: Callable[[e.Event, float], None],
+        *,
+        interface: str,
+        registry: RegistryChannel | None,
+        routed_port: int,
+        run_in_thread: RunInThread,
+    ) -> None:
+        self._selector = selector
+        self._log = log
+        self._counters = counters
+        self._feed = feed
+        self.name = interface
+        self.stored: StoredNode | None = None
+        self._states = LinkStates("server", log, counters)
+        self._link: ServerLink | None = None
+        self._reported: e.ServerLinkUp | None = None  # None while the core takes the link for down
+        self._port_number = routed_port
+        self._port: RoutedPort | None = None
+        self._port_error = ""
+        self._named = NamedPeers(run_in_thread, self._on_resolved)
+        self._reported_peers: tuple[bytes, ...] = ()
+        self._was_contacted = False  # a routed peer is known, although none may be named here
+        self._refresh_at = math.inf
+        self._registry = registry
+        if registry is not None:
+            registry.start()
+            selector.register(registry.fileno(), selectors.EVENT_READ, self._on_registry)
+
+    @property
+    def is_up(self) -> bool:
+        """Whether packets can be sent to peers."""
+        return self._reported is not None
+
+    @property
+    def error(self) -> str:
+        """The reason why the server link is down, or ""."""
+        return "" if self.is_up else self._states.by_name.get(self.name, "")
+
+    @property
+    def port_error(self) -> str:
+        """The reason why the named peers cannot be contacted, or ""."""
+        return self._port_error if self._named else ""
+
+    def unresolved(self) -> tuple[str, ...]:
+        """The host names of peers that cannot be resolved, each with the reason."""
+        return self._named.unresolved()
+
+    def name_peers(self, hosts: Iterable[str], now: float) -> None:
+        """Replace the hosts of ``swarm.peers``, with effect from the next :meth:`refresh`."""
+        self._named.configure(hosts, now)
+
+    def open_port(self) -> None:
+        """Open the routed port at startup. Raises :class:`StartError` if that fails and peers are named."""
+        self._refresh_port()
+        if self.port_error:
+            raise StartError(self.port_error)
+
+    def forget_reports(self) -> None:
+        """Make the next :meth:`refresh` report everything again, to a core that was reset."""
+        self._reported, self._reported_peers = None, ()
+
+    def close(self) -> None:
+        """Close all sockets."""
+        self._close_link()
+        if self._port is not None:
+            self._selector.unregister(self._port.socket.fileno())
+            self._port.close()
+        if self._registry is not None:
+            self._selector.unregister(self._registry.fileno())
+            self._registry.close()
+
+    # --- datagrams ------------------------------------------------------------------------------
+
+    def send(self, effect: f.SendUnicast | f.SendMulticast, now: float) -> None:
+        """Send a datagram. Unicasts on the server interface are queued until :meth:`flush`."""
+        is_sent = False
+        try:
+            if isinstance(effect, f.SendUnicast) and self._is_for_port(effect.destination):
+                self._send_routed(effect, now)
+            elif self._link is not None:
+                self._link.send(effect)
+                is_sent = True
+        except OSError as error:
+            self._states.send_failed(error)
+        # Routed peers get each multicast by unicast, so for them nothing was lost.
+        if not is_sent and isinstance(effect, f.SendMulticast) and not self._has_routed_peers:
+            self._feed(e.SendFailed(), now)
+
+    def ask_registry(self, request: f.AskRegistry) -> None:
+        """Queue a request to etcd."""
+        if self._registry is not None:
+            self._registry.ask(request)
+
+    def flush(self) -> None:
+        """Send the queued datagrams."""
+        if self._link is not None:
+            for error in self._link.flush():
+                self._states.send_failed(error)
+
+    def _is_for_port(self, destination: bytes) -> bool:
+        return self._registry is None and not destination.startswith(LINK_LOCAL)
+
+    @property
+    def _has_routed_peers(self) -> bool:
+        return self._port is not None and (self._was_contacted or bool(self._named))
+
+    def _send_routed(self, effect: f.SendUnicast, now: float) -> None:
+        if self._port is None:
+            return
+        if not self._was_contacted:  # the core answers only those who have the key
+            self._was_contacted, self._refresh_at = True, now
+        if self.is_up:  # until then a new node has no identity to sign with
+            self._port.send(effect)
+
+    def _on_link(self, link: ServerLink, sock: socket.socket, now: float) -> None:
+        if link is not self._link:
+            return
+        try:
+            events = link.receive(sock)
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return
+        for event in events:
+            if event.source.startswith(link.sources):
+                self._feed(event, now)
+            else:
+                self._counters["daemon.foreign_sources"] += 1
+
+    def _on_port(self, port: RoutedPort, now: float) -> None:
+        try:
+            events = port.receive()
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return
+        for event in events:
+            if event.source.startswith(LINK_LOCAL):  # the core would take it for a peer on the server interface
+                self._counters["daemon.foreign_sources"] += 1
+            else:
+                self._feed(event, now)
+
+    def _on_registry(self, now: float) -> None:
+        for answer in self._registry.take() if self._registry is not None else ():
+            self._feed(answer, now)
+        if self._link is None:  # this node's address may be known now
+            self.refresh(now)
+
+    # --- interfaces -----------------------------------------------------------------------------
+
+    def deadline(self) -> float:
+        """Return when :meth:`refresh` is due."""
+        return min(self._refresh_at, self._named.deadline())
+
+    def _on_resolved(self, now: float) -> None:
+        self._refresh_at = now
+
+    def on_deleted(self, indices: set[int] | None, now: float) -> None:
+        """Close the server interface if it is among the deleted links. None: any link may be."""
+        if self._link is not None and (indices is None or self._link.interface.index in indices):
+            self._lose_link(now)
+
+    def refresh(self, now: float) -> bool:
+        """Match the sockets to the interfaces, and report changes. Returns False if something is still missing."""
+        self._refresh_at = math.inf
+        self._refresh_port()
+        self._named.run(now)
+        peers = self._named.addresses()
+        if peers != self._reported_peers:
+            self._reported_peers = peers
+            self._feed(e.PeersNamed(peers), now)
+        is_new = self.stored is None or not self.stored.has_partner
+        if is_new and not self.is_up and now < self._named.awaited_until():
+            self._refresh_at = self._named.awaited_until()  # the node would begin to claim as if it were alone
+            return True
+        interface, fault = self._find_interface()
+        if interface is not None and not fault:
+            fault = self._use(interface, now)
+        if fault:
+            self._lose_link(now)
+            if self._has_routed_peers and not self.is_up:
+                self._report(self._stand_in(interface), now)
+        self._states.note(self.name, UP if self.is_up else fault)
+        return not fault and not self.port_error
+
+    def _refresh_port(self) -> None:
+        number = self._port_number
+        if self._port is not None or not number:
+            return
+        try:
+            port = self._port = RoutedPort(number)
+        except OSError as error:
+            if not self._port_error:
+                self._port_error = describe_port_error(number, error)
+                self._log.write(logging.INFO, "routed-port-closed", {"because": self._port_error})
+            return
+        self._port_error = ""
+        self._selector.register(port.socket.fileno(), selectors.EVENT_READ, partial(self._on_port, port))
+
+    def _find_interface(self) -> tuple[Interface | None, str]:
+        """Return the server interface with the address to use as ``link_local``, and why it is unusable, or ""."""
+        if self._registry is not None:
+            address = self._registry.address
+            self.name = "registry" if address is None else address_text(address)
+            if address is None:
+                return None, self._registry.address_problem
+            interface = interface_for_address(address)
+            return interface, "" if interface is not None else "this machine does not have that address"
+        interface = get_interface(self.name)
+        if interface is None or not interface.is_up:
+            return interface, interface_fault(interface)
+        if not interface.mac:
+            return interface, "it has no Ethernet address"
+        # Older nodes know this one by its address, so it changes only when it must.
+        for kept in (self._reported, self.stored):
+            if kept is not None and kept.address in interface.link_locals:
+                return replace(interface, link_local=kept.address), ""
+        return interface, "" if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
+
+    def _use(self, interface: Interface, now: float) -> str:
+        """Have sockets on a usable interface. Returns why that failed, or ""."""
+        assert interface.link_local is not None
+        state = e.ServerLinkUp(interface.mac, interface.link_local)
+        if self._link is not None:
+            before = self._link.interface
+            if before.index != interface.index:
+                self._lose_link(now)
+            elif before.link_local != interface.link_local:
+                self._close_link()
+            else:
+                if state != self._reported:
+                    self._report(state, now)
+                return ""
+        try:
+            link = self._link = ServerLink(interface) if self._registry is None else RoutedLink(interface)
+        except OSError as error:
+            return error.strerror or str(error)
+        for sock in link.sockets:
+            self._selector.register(sock.fileno(), selectors.EVENT_READ, partial(self._on_link, link, sock))
+        self._report(state, now)  # also if unchanged: the peers on the interface were out of reach
+        return ""
+
+    def _report(self, state: e.ServerLinkUp, now: float) -> None:
+        self._reported = state
+        self._states.note(self.name, UP)
+        self._feed(state, now)
+
+    def _stand_in(self, interface: Interface | None) -> e.ServerLinkUp:
+        """Make up the MAC and link-local address of a node that has only routed peers."""
+        if interface is not None and any(interface.mac):
+            mac = interface.mac
+        elif self.stored is not None:
+            mac = self.stored.node_id[:_MAC_BYTES]
+        else:  # not from the machine ID, which clones and containers share
+            mac = b"\x02" + os.urandom(_MAC_BYTES - 1)
+        return e.ServerLinkUp(mac, eui64_address(mac))
+
+    def _lose_link(self, now: float) -> None:
+        self._close_link()
+        if self.is_up and not self._has_routed_peers:
+            self._reported = None
+            self._feed(e.ServerLinkDown(), now)
+
+    def _close_link(self) -> None:
+        if self._link is not None:
+            for sock in self._link.sockets:
+                self._selector.unregister(sock.fileno())
+            self._link.close()
+            self._link = None

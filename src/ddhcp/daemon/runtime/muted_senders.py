@@ -1,0 +1,49 @@
+"""Ignore for a while the senders whose packets made the core raise an exception."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...core import events as e
+from ...core.identity.peer import address_text
+
+MAX_MUTED: Final = 1024  # the oldest is forgotten beyond that
+# The first and the longest time, which doubles in between. A peer's first is too short for it to count as failed.
+CLIENT_S: Final = (30.0, 600.0)
+PEER_S: Final = (4.0, 120.0)
+FORGIVEN_AFTER_S: Final = 3600.0
+
+
+class MutedSenders:
+    """A client is known by its hardware address, so that the others behind its relay are not affected."""
+
+    def __init__(self) -> None:
+        self._muted: dict[str, tuple[float, float]] = {}  # by sender: until when, and for how long
+        self.until = 0.0  # when the last of them is heard again
+
+    def is_muted(self, event: e.Event, now: float) -> bool:
+        """Return whether ``event`` is a packet that must be dropped."""
+        entry = self._muted.get(sender_of(event))
+        return entry is not None and now < entry[0]
+
+    def mute(self, event: e.Event, now: float) -> float:
+        """Mute the sender of ``event``. Returns for how many seconds: 0 if it is no packet."""
+        sender = sender_of(event)
+        if not sender:
+            return 0.0
+        seconds, longest_s = CLIENT_S if isinstance(event, e.DhcpReceived) else PEER_S
+        before = self._muted.pop(sender, None)
+        if before is not None and now < before[0] + FORGIVEN_AFTER_S:
+            seconds = min(2 * before[1], longest_s)
+        if len(self._muted) >= MAX_MUTED:
+            del self._muted[next(iter(self._muted))]
+        self._muted[sender] = (now + seconds, seconds)
+        self.until = max(self.until, now + seconds)
+        return seconds
+
+
+def sender_of(event: e.Event) -> str:
+    """Return a client's hardware address or a peer's IP address; "" if ``event`` is no packet."""
+    if isinstance(event, e.DhcpReceived):
+        return event.data[28:34].hex(":")
+    return address_text(event.source) if isinstance(event, e.SwarmReceived) else ""
