@@ -1,7 +1,10 @@
-"""Balance new clients among the servers on one link, in the manner of RFC 3074.
+"""Balance new clients among the servers of a link or of a relayed subnet, in the manner of RFC 3074.
 
 All servers receive a DISCOVER. A hash of the client's hardware address selects the one that answers at once. The others
 answer after a delay, unless the client has selected a server by then.
+
+A relay agent may forward to only some of the servers, and no message says to which. So a node stops waiting for a
+partner that leaves a relay's clients unanswered, and now and then tries it again.
 """
 
 from __future__ import annotations
@@ -29,27 +32,42 @@ DEFER_S: Final = 0.7
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
 MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
 MAX_MISSED: Final = 2  # after this many unanswered clients, a peer is skipped until its next message
+# Behind a relay, a skipped partner is tried again with one in this many of its clients. A timer would instead delay
+# every one of them where new clients are rare.
+RETRY_EVERY: Final = 64
+MAX_RELAY_PATHS: Final = 16384  # pairs of relay and partner; beyond that the oldest is learnt anew
 _DIGEST_SIZE: Final = 8
 _MAC_SIZE: Final = 6
 
 
 @dataclass(slots=True)
+class _Misses:
+    """How many of its clients in a row a server has not answered, counted from ``since``."""
+
+    count: int = 0
+    since: float = -math.inf
+
+    def forget_before(self, instant: float) -> None:
+        if instant > self.since:
+            self.count, self.since = 0, instant
+
+
+@dataclass(slots=True)
 class _LinkPeer:
-    """A peer that serves clients on the local ``links``. ``missed``: clients it missed since ``heard_at``."""
+    """A peer that serves clients on the local ``links``."""
 
     peer: Peer
     addresses: frozenset[int]
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
-    missed: int = 0
-    heard_at: float = 0.0
+    misses: _Misses = field(default_factory=_Misses)
 
 
 @dataclass(slots=True)
 class _DeferredMessage:
     exchange: Exchange
     until: float
-    first: _LinkPeer
+    misses: _Misses  # of the preferred server
 
 
 class LoadBalancer(Component):
@@ -60,7 +78,8 @@ class LoadBalancer(Component):
         self._address_space = address_space
         self._policies = policies
         self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
-        self._deferred: dict[tuple[str, bytes], _DeferredMessage] = {}  # by link and client, oldest first
+        self._relay_paths: dict[tuple[int, bytes], _Misses] = {}  # by giaddr and partner, oldest first
+        self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
         self._reserved: set[int] = set()
 
     # --- servers on the link ----------------------------------------------------------------------
@@ -115,44 +134,77 @@ class LoadBalancer(Component):
 
     def defer(self, exchange: Exchange, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        if not self._known or exchange.request.giaddr:
+        if not self._known:
             return False
-        key = exchange.link, exchange.key
+        key = self._key(exchange)
         waiting = self._deferred.get(key)
         if waiting is not None:
             waiting.exchange = exchange
             return True
-        first = self._first(exchange, now)
-        if first is None or len(self._deferred) >= MAX_DEFERRED:
+        misses = self._first_behind_relay(exchange, now) if exchange.request.giaddr else self._first(exchange, now)
+        if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
-        self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, first)
+        self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, misses)
         return True
 
-    def _first(self, exchange: Exchange, now: float) -> _LinkPeer | None:
-        """Return the preferred server for a client by rendezvous hashing; None for this node."""
-        best, highest = None, _rank(self._context.node_id, exchange)
-        for server in self._known.values():
-            if exchange.link in server.links and self._is_alive(server, now):
-                rank = _rank(server.peer.node_id, exchange)
-                if rank > highest:
-                    best, highest = server, rank
-        return best
+    def _key(self, exchange: Exchange) -> tuple[str, tuple[int, ...], bytes]:
+        """Identify a client. A switch or router may ask in several relayed subnets with one hardware address."""
+        request = exchange.request
+        networks = self._policies.subnets.networks(request, exchange.policy.link) if request.giaddr else ()
+        return exchange.link, networks, exchange.key
 
-    def _is_alive(self, server: _LinkPeer, now: float) -> bool:
+    def _first(self, exchange: Exchange, now: float) -> _Misses | None:
+        """Return the misses of the preferred server for a client on a link; None if that is this node."""
+        servers = [server.peer for server in self._known.values() if exchange.link in server.links]
+        for peer in self._preferred(servers, exchange, now):
+            misses = self._known[peer.address].misses
+            misses.forget_before(peer.heard_at)
+            if misses.count < MAX_MISSED:
+                return misses
+        return None
+
+    def _first_behind_relay(self, exchange: Exchange, now: float) -> _Misses | None:
+        """Return the misses of the preferred partner for a relayed client; None if that is this node."""
+        subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
+        partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
+        for peer in self._preferred(partners, exchange, now):
+            misses = self._relay_path(exchange.request.giaddr, peer)
+            misses.forget_before(peer.restarted_at)  # a heartbeat does not show that the relay reaches it
+            if misses.count < MAX_MISSED:
+                return misses
+            misses.count += 1
+            if misses.count % RETRY_EVERY == 0:
+                return misses
+        return None
+
+    def _relay_path(self, giaddr: int, peer: Peer) -> _Misses:
+        misses = self._relay_paths.get((giaddr, peer.address))
+        if misses is None:
+            if len(self._relay_paths) >= MAX_RELAY_PATHS:
+                del self._relay_paths[next(iter(self._relay_paths))]
+            misses = self._relay_paths[giaddr, peer.address] = _Misses()
+        return misses
+
+    def _preferred(self, servers: list[Peer], exchange: Exchange, now: float) -> list[Peer]:
+        """Return the running servers that outrank this node for a client by rendezvous hashing, highest first."""
+        own, heartbeat_s = _rank(self._context.node_id, exchange), self._context.config.heartbeat_s
         # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
-        if server.peer.has_left or server.peer.is_silent_everywhere(self._context.config.heartbeat_s, now):
-            return False
-        if server.peer.heard_at > server.heard_at:
-            server.missed, server.heard_at = 0, server.peer.heard_at
-        return server.missed < MAX_MISSED
+        running = [peer for peer in servers if not peer.has_left and not peer.is_silent_everywhere(heartbeat_s, now)]
+        higher = [peer for peer in running if _rank(peer.node_id, exchange) > own]
+        return sorted(higher, key=lambda peer: _rank(peer.node_id, exchange), reverse=True)
 
     def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
-        """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as alive."""
-        self._deferred.pop((exchange.link, exchange.key), None)
+        """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
+        waiting = self._deferred.pop(self._key(exchange), None)
+        if waiting is not None:  # also if the server identifier is not an address that the peer advertises
+            waiting.misses.count = 0
         selected = [server for server in self._known.values() if server_id in server.addresses]
         for server in selected:
-            server.links.add(exchange.link)
-            server.missed = 0
+            if exchange.request.giaddr:  # which does not show that the server is on this link
+                self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
+            else:
+                server.links.add(exchange.link)
+                server.misses.count = 0
         if not selected:
             address = exchange.request.requested_address or 0
             chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
@@ -163,7 +215,7 @@ class LoadBalancer(Component):
         due: list[Exchange] = []
         while self._deferred and (key := next(iter(self._deferred))) and self._deferred[key].until <= now:
             waiting = self._deferred.pop(key)
-            waiting.first.missed += 1
+            waiting.misses.count += 1
             # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
             waiting.exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
             due.append(waiting.exchange)
