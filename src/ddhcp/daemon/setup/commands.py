@@ -97,6 +97,8 @@ class _Setup:
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
         status = self._finish(link)
+        if status["health"] != FAILING and summary.lacks_policy(status):
+            self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
         if self._options.json:
             print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))

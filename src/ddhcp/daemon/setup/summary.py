@@ -27,14 +27,14 @@ def lacks_policy(status: Object) -> bool:
 def collect(instance: Instance, settings: Settings, link: Link, status: Object, *, has_unit: bool) -> Object:
     """Return the result as ``--json`` prints it."""
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
-    shared = instance.daemon.ask("subnet-settings", network=str(link.network))
+    subnets = instance.daemon.ask("subnets")["subnets"]
     peers = instance.daemon.ask("peers")["peers"]
     return {
         "serving": status["health"] != FAILING,
         "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
         "interface": link.interface.name,
         "network": str(link.network),
-        "ranges": shared["ranges"],
+        "ranges": [each for subnet in subnets if subnet["network"] == str(link.network) for each in subnet["ranges"]],
         "peers": [peer["name"] or peer["address"] for peer in peers if peer["state"] == "up"],
         "config": str(instance.config),
         "unit": instance.unit if has_unit else None,
