@@ -32,6 +32,9 @@ class World(Protocol):
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
         """Choose the node to whose client network a simulated client roams."""
 
+    def address_in_use(self, client: Client) -> int:
+        """Choose an address that another device has on a simulated client's network, or 0."""
+
     def rename(self, client: Client, chaddr: bytes) -> None:
         """Change a simulated client's hardware address."""
 
@@ -101,7 +104,9 @@ class Client(LeaseClient[Answer]):
         self._remember_another_network()
 
     def _remember_another_network(self) -> None:
-        self.old_address = self.rng.choice(self.oddities.remembers) if self.oddities.remembers else 0
+        self.old_address = self.world.address_in_use(self) if self.oddities.is_unlucky else 0
+        if not self.old_address and self.oddities.remembers:
+            self.old_address = self.rng.choice(self.oddities.remembers)
 
     # --- arrival and departure --------------------------------------------------------------------
 

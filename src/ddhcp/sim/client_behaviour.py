@@ -44,6 +44,7 @@ class Oddities:
     when it accepts an offer. ``counts_seconds``: false if ``secs`` stays 0. ``repeats``: it sends every message twice.
     ``informs``: it sends an INFORM after a new lease. ``remembers``: each new device first asks for an address that it
     had elsewhere, from these; like the addresses of two home routers, they may be those of this network.
+    ``is_unlucky``: that address is one that is in use here.
     """
 
     client_id: int = 0
@@ -55,6 +56,7 @@ class Oddities:
     repeats: bool = False
     informs: bool = False
     remembers: range = range(0)
+    is_unlucky: bool = False
 
 
 FOREIGN_ADDRESSES = range(0xC0A8B214, 0xC0A8B2C8)  # of 192.168.178.0/24
@@ -89,6 +91,9 @@ def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
 
 def draw_oddities(rng: random.Random, addresses: range) -> Oddities:
     """Draw the oddities of a client whose network leases ``addresses``."""
+    nearby = range(addresses.start - len(addresses) // 2, addresses.stop + len(addresses) // 2)
+    network = addresses.start & ~255
+    routers = range(network + 1, network + 3)  # and servers
     return Oddities(
         client_id=rng.choice((0, 1, 1, 255)),
         wants_broadcasts=rng.random() < 0.3,
@@ -98,5 +103,6 @@ def draw_oddities(rng: random.Random, addresses: range) -> Oddities:
         counts_seconds=rng.random() < 0.7,
         repeats=rng.random() < 0.1,
         informs=rng.random() < 0.1,
-        remembers=rng.choice((range(0), range(0), FOREIGN_ADDRESSES, addresses)),
+        remembers=rng.choice((range(0), range(0), FOREIGN_ADDRESSES, nearby, routers)),
+        is_unlucky=rng.random() < 0.25,
     )

@@ -11,6 +11,7 @@ PREFIX_LEN = 24
 FIRST_SERVER = 2  # host number of server 0 in every network; the router has 1
 UPLINK = "uplink"  # the interface on which relayed requests arrive
 UPLINK_PREFIX = 0xC0000200  # 192.0.2.0/24
+STATIC_MAC = b"\x02\xff\xff\0\0\x01"  # of the devices that do not use DHCP
 VENDOR_CLASS = b"phone"  # option 60 of the clients that form a class
 
 
@@ -30,6 +31,7 @@ class Segment:
 
     ``reservations``: (client number, address) pairs. ``class_addresses``: only for the clients of ``VENDOR_CLASS``.
     ``has_subnet``: it is a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``.
+    ``static_address``: that of a device which does not use DHCP, or 0.
     """
 
     prefix: int
@@ -40,6 +42,7 @@ class Segment:
     is_relayed: bool = False
     class_addresses: range = range(0)
     has_subnet: bool = True
+    static_address: int = 0
 
     def reserved_for(self, client: int) -> int | None:
         """Return a simulated client's reserved address, if it has one."""
@@ -47,7 +50,7 @@ class Segment:
 
     def open_addresses(self) -> frozenset[int]:
         """Return the addresses that any client may get. Those that end in .0 or .255 are never leased."""
-        closed = {*self.class_addresses, *(address for _, address in self.reservations)}
+        closed = {self.static_address, *self.class_addresses, *(address for _, address in self.reservations)}
         return frozenset(x for x in self.addresses if x not in closed and x & 255 not in (0, 255))
 
     def allows(self, client: int, address: int) -> bool:

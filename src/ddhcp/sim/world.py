@@ -182,6 +182,14 @@ class World:
             choice.remove(other_than.number)
         return self.hosts[rng.choice(choice or range(self.setup.nodes))]
 
+    def address_in_use(self, client: Client) -> int:
+        """Choose an address that another device has on a simulated client's network, or 0."""
+        segment = self.configurations.on_node(0, client.number)
+        if segment.static_address and client.rng.random() < 0.3:
+            return segment.static_address
+        others = [x.address for x in self.clients.values() if x.number in segment.clients and x.holds_address]
+        return client.rng.choice(others or [0])
+
     def who_has(self, host: Host, address: int) -> bytes | None:
         """Return the hardware address that answers a simulated host's ARP probe, if any."""
         for binding in self.addresses.holders(address):

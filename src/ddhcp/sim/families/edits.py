@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from ..client_behaviour import Behaviour
-from ..fault import EDIT, MOVE, STOP_S, Fault
+from ..fault import EDIT, MOVE, RUSH, STOP_S, Fault
 from ..setup import Setup
 from ..topology import Segment
 from .family import Fixed, chosen, prefix_len_for
@@ -44,6 +44,8 @@ def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
 def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Reserve an address for a client, or change its reservation. Another client may hold that address."""
     client, address = rng.choice(segment.clients), rng.choice(rng.choice((segment.addresses, usable)))
+    if address == segment.static_address:
+        return add_reservation(segment, usable, rng)
     others = tuple(each for each in segment.reservations if each[0] != client and each[1] != address)
     return replace(segment, reservations=(*others, (client, address)))
 
@@ -90,7 +92,7 @@ def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_re
 def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
     """Generate edits of a mesh's ranges, reservations and classes while odd clients roam."""
     rng = random.Random(f"{seed}/mesh-edits")
-    nodes = chosen(fixed, "nodes", rng.choice((2, 3, 4, 6)))
+    nodes = chosen(fixed, "nodes", rng.choice((2, 3, 4, 6, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 4)))
     lease_s = chosen(fixed, "lease_s", rng.choice((60, 120)))
     behaviour = Behaviour(roam_s=lease_s, sleep_s=4.0 * lease_s, asleep_s=0.7 * lease_s, restart_share=0.3)
@@ -109,6 +111,6 @@ def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
         pause_s = rng.choice((0.0, 2.0, lease_s / 2))
         script += roll_out(len(edits), rng.sample(range(nodes), nodes), at, pause_s, by_restart=rng.random() < 0.3)
         at = script[-1].at + lease_s * rng.uniform(0.1, 1.0)
-        script.append(Fault(MOVE, at, at + 10.0))
+        script += (Fault(MOVE, at, at + 10.0), Fault(RUSH, at + 10.0, at + 10.0, value=0.3))
         at += 10.0 + lease_s * rng.random()
     return setup.replaced(safety_s=at, script=tuple(script), edits=tuple(edits))

@@ -126,7 +126,7 @@ class LanFamily:
         clients = range(first_client, first_client + count)
         if self.is_readme:
             addresses = range(prefix + README_RANGE.start, prefix + README_RANGE.stop)
-            return Segment(prefix, addresses, lease_s, clients, has_subnet=False)
+            return Segment(prefix, addresses, lease_s, clients, has_subnet=False, static_address=rng.choice(addresses))
         reserved = rng.sample(rng.choice((addresses, usable)), min(count // 3, rng.choice((0, 2, 4))))
         reservations = tuple(zip(clients, reserved, strict=False))
         return Segment(prefix, addresses, lease_s, clients, reservations, rng.random() < self.relay_share)

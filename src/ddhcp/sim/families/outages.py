@@ -150,11 +150,12 @@ class Script:
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
         rng, nodes = self._rng, self._setup.nodes
-        pause_s = rng.choice((0.0, 2.0, self._length(BELOW_TIMER)))
+        pause_s = rng.choice((0.0, 2.0, 2 * self._calm_s, self._calm_s + self._length(BELOW_TIMER)))
         faults = roll_out(
             self._edited(OF_ANYTHING), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
         )
         self._faults += faults
+        self._reboot_clients(faults[-1].at - 5.0)
         self._pass(faults[-1].at + 2.0 - self.at + self._length(BELOW_TIMER))
 
     def missed_edit(self) -> None:
@@ -164,7 +165,14 @@ class Script:
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
         self._outage("crash", server, length_s)
         self._pass(self._length(BELOW_TIMER))
+        self._reboot_clients(self.at - 5.0)
         self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
+
+    def _reboot_clients(self, at: float) -> None:
+        """Let half of the clients ask all servers for their addresses, whose configurations may differ."""
+        self._faults.append(
+            Fault(MOVE, at, at + 2.0, clients=self._dynamic[self._rng.randrange(2) :: 2] or self._dynamic)
+        )
 
     def _edited(self, edits: tuple[Edit, ...]) -> int:
         """Add a version of the configuration with one of these edits, and return its number."""

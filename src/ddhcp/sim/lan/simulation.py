@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...core.effects import SendDhcp
+from ...core.pool import dotted
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
@@ -13,6 +14,7 @@ from ..fault import Fault
 from ..fault_injector import FaultInjector
 from ..machine import Host
 from ..setup import Setup
+from ..topology import STATIC_MAC
 from ..trace import Sink
 from ..world import Advance, World
 from .allocation import AllocationChecker
@@ -101,6 +103,8 @@ class LanSimulation(World):
         return [host.number for host in self._servers if self.reaches(client, host)]
 
     def who_has(self, host: Host, address: int) -> bytes | None:
+        if any(address == segment.static_address for segment in self._lan.segments):
+            return STATIC_MAC
         return super().who_has(host, address) if self._lan.answers_probes else None
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
@@ -159,12 +163,16 @@ class LanSimulation(World):
             self._continuity.released(client)
         elif message.message_type == c.INFORM:
             return
-        elif client.holds_address:
+        elif client.holds_address and not self._seeks_another_address(client):
             self._continuity.requested(client, servers)
         elif client.waiting_since is not None:
             self._allocation[segment].waiting(client, servers)
             if self.now - client.waiting_since > CLIENT_TIMEOUT_S:
                 self.engine.after(2.0, self._pause_unserved, client)
+
+    def _seeks_another_address(self, client: Client) -> bool:
+        """Return whether a client sends DISCOVERs after an edit has forbidden its address, like a new one."""
+        return client.state is ClientState.SELECTING and self.configurations.may_be_moved(client.number, client.address)
 
     def _pause_unserved(self, client: Client) -> None:
         if not client.is_served and client.state is not ClientState.OFF:
@@ -175,6 +183,9 @@ class LanSimulation(World):
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         super().acknowledged(client, host, granter, client_state)
         segment = self._segments[client.number]
+        if client.address == segment.static_address:
+            text = f"{dotted(client.address)} is held by c{client.number} and a device that answers probes"
+            self.observer.violation("I1", text, address=client.address)
         share = (client.lease_ends_at - self.now) / min(x.lease_s for x in self.configurations.in_force(client.number))
         self._continuity.acknowledged(client, granter, self._reachable(client), share)
         self._allocation[segment].acknowledged(client)
