@@ -78,6 +78,16 @@ def test_a_node_that_keeps_waking_at_one_instant_ends_the_run(monkeypatch: pytes
     assert report.ended_at < PAIR.boot_spread_s + 1
 
 
+def test_a_node_whose_tables_disagree_is_reported() -> None:
+    simulation = LanSimulation(PAIR.replaced(safety_s=300.0), faults=[ARRIVAL])
+
+    def corrupt() -> None:
+        simulation.hosts[0].node._components.leases.offered_count += 1
+
+    simulation.engine.at(299.999, corrupt)
+    assert "I22" in run(simulation, stop_at_violation=True).invariants()
+
+
 def test_a_full_range_must_show_in_health(monkeypatch: pytest.MonkeyPatch) -> None:
     small = PAIR.replaced(lan=Lan((replace(SEGMENT, addresses=SEGMENT.addresses[:6]),)), safety_s=400.0)
     assert run(LanSimulation(small, faults=[ARRIVAL])).invariants() == []

@@ -11,6 +11,7 @@ from typing import Protocol
 from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
+from ..core.errors import InvariantError
 from ..core.views import BlockView
 from .disk import Disk
 from .engine import Engine, Timer
@@ -26,6 +27,7 @@ from .trace import describe
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
+CHECK_EVERY = 200  # events between the checks of a node's own invariants, which read all its tables
 MAX_WAKES_PER_S = 5000  # a node that wakes more often is spinning: the time of the run would never advance
 
 
@@ -71,6 +73,7 @@ class DdhcpHost(Host):
         self._is_monotonic = MONOTONIC_TIME not in setup.without
         self._latest = -math.inf
         self._step_s = 0.0  # the wall clock's offset at the last event
+        self._events = 0
         self._wakes = 0
         self._wakes_since = 0.0
         self.kill_at_commit: str | None = None
@@ -113,6 +116,7 @@ class DdhcpHost(Host):
         super().thaw(seconds if self.release is None or self.release.detects_frozen_clock else 0.0)
 
     def crash(self) -> None:
+        self.check_invariants()
         super().crash()
         self.node = None
 
@@ -213,6 +217,9 @@ class DdhcpHost(Host):
             self._armed_for = -math.inf
             self._timer.set(self.engine.now + 1.0)
             return
+        self._events += 1
+        if self._events % CHECK_EVERY == 0:
+            self.check_invariants()
         if effects:
             self._perform(effects)
             if self.node is not node:
@@ -221,6 +228,14 @@ class DdhcpHost(Host):
         if deadline is not None and (deadline != self._armed_for or not self._is_monotonic):
             self._armed_for = deadline
             self._timer.set(self._when(deadline))
+
+    def check_invariants(self) -> None:
+        """Let a running node of the current release check its own tables (invariant I22)."""
+        try:
+            if isinstance(self.node, Node):
+                self.node.check_invariants()
+        except InvariantError as error:
+            self.observer.violation("I22", f"n{self.number}: {error}")
 
     def _when(self, deadline: float) -> float:
         clock = self.clock

@@ -36,7 +36,7 @@ from .trace import AddressFilter
 __all__ = ["build_parser", "main"]
 
 _EXITS = (
-    (("I10",), EXIT_EXCEPTION),
+    (("I10", "I22"), EXIT_EXCEPTION),
     (("I1", "I2"), EXIT_SAFETY),
 )
 

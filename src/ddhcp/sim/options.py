@@ -50,7 +50,7 @@ exit status:
   {EXIT_SAFETY}  an address had two clients (I1), or a lease outlasted its claim (I2)
   {EXIT_USAGE}  invalid arguments
   {EXIT_SERVICE}  a service or traffic invariant failed (I3 to I8, I12 to I21)
-  {EXIT_EXCEPTION}  a node raised an exception (I10)
+  {EXIT_EXCEPTION}  a node raised an exception (I10), or its tables disagree (I22)
   {EXIT_TRACE}  the same seed gave two different traces (I11, with --twice)
 
 {_wrapped("remedies", REMEDY_NAMES)}

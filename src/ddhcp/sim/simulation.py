@@ -111,6 +111,8 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
         step_s = max(10.0, (end - simulation.now) / 20)
         while simulation.now < end:
             simulation.engine.run_until(min(end, simulation.now + step_s))
+            for host in simulation.ddhcp_hosts() if simulation.now >= end else ():
+                host.check_invariants()
             if progress is not None:
                 progress(phase, simulation.now, end)
             if simulation.engine.is_halted or (stop_at_violation and simulation.observer.violations):
