@@ -339,6 +339,8 @@ class BlockTable:
         self.set_owner(block, node_id, address)
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
+        if block.clock_stopped_s:  # the claim may have counted as expired
+            self.changed.append(block.index)
         block.is_relayed, block.announced_at, block.clock_stopped_s = is_relayed, now, 0.0
         block.claim_expires_at, block.slack_s = now + timeout_s, 0.0
         self.set_expiry(block, block.claim_expires_at)
