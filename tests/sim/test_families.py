@@ -138,6 +138,8 @@ REGRESSIONS = {
     "a starting server borrows an address for a reserved host": ("clocks", 70003, {}),
     "two members pass free addresses back and forth": ("sites", 70065, {}),
     "a dismissed replica is never taken again": ("ordinary", 12, {}),
+    "an address is offered and refused by a node that missed its claim": ("rush", 80201, {}),
+    "a block stays closed when its claim is refreshed after a stopped clock": ("paused", 80203, {}),
 }
 
 

@@ -53,6 +53,7 @@ class Offers(Component):
         """Offer an address that a peer has confirmed. Returns False if it is not valid for the client."""
         if not self._allocator.is_valid_for(address, exchange):
             return False
+        self._allocator.ensure_owner(address, now)
         self._wait_queue.served_elsewhere(exchange, now)
         self._committer.send_unheld_offer(
             exchange, address, exchange.policy.lease_time_s(exchange.request.lease_time_s), now

@@ -49,8 +49,9 @@ class RemoteRequests(Component):
             self._context.pool.index_of(address),
             exchange.policy.lease_time_s(exchange.request.lease_time_s),
         )
-        # A peer can confirm an address for an offer before the announcement of its new block arrives.
-        may_get_owner = self._ownership.is_learning or self._table.state(index) is BlockState.TENTATIVE
+        # A peer can confirm an address for an offer although the announcement of its block is late or was lost.
+        is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
+        may_get_owner = self._ownership.is_learning or is_inquired
         if is_selecting and not may_get_owner and not self._leases.has_block(index):
             if not self._awaits_claim(exchange, address, now):
                 self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
