@@ -105,6 +105,18 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
     assert figures.kept == figures.moved > 100
 
 
+@pytest.mark.parametrize("release", ["f7edac8"], indirect=True)
+@pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
+def test_a_server_of_the_last_release_is_a_full_partner(release: str, family: str, share: float) -> None:
+    """Replicas (I15) and status (I18) are checked between the releases as between current servers."""
+    fixed = {"older": release, "older_share": share, "nodes": 2, "clients": 12, "lease_s": 3600}
+    report, _ = Campaign(family, fixed).run(0)
+    assert len(report.older) == 2 * share
+    assert report.violations == []
+    without_replication, _ = Campaign(family, fixed | {"without": frozenset({"replication"})}).run(0)
+    assert "I15" in without_replication.invariants()
+
+
 @pytest.mark.parametrize("release", ["9f28d78"], indirect=True)
 def test_an_older_node_that_spins_ends_the_run(release: str) -> None:
     """Version 0.1 never clears its timer for claiming more blocks once no client waits in a subnet."""

@@ -105,6 +105,11 @@ class DdhcpHost(Host):
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
 
+    @property
+    def replicates(self) -> bool:
+        """Whether the release that was started last shares its leases with the current one."""
+        return self.release is None or self.release.replicates
+
     def _client_links(self) -> list[e.ClientLink]:
         if self.setup.lan is not None:
             return self.setup.lan.client_links(self.number, self.mac)

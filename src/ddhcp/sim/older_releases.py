@@ -69,6 +69,7 @@ class OlderRelease:
             raise ValueError(f"the older ddhcp cannot be loaded: {error}") from None
         self._current = _Api("ddhcp")
         self.detects_frozen_clock = "ClockStoodStill" in self._api.classes
+        self.replicates = "StoredReplicaSet" in self._api.classes  # with the current release: since version 0.3
         self.joins_ddhcp_group = hasattr(self._api.classes["SendMulticast"](b""), "for_ddhcp")
 
     def node(self, config: NodeConfig, rng: random.Random) -> Any:

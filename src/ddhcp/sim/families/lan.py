@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from ...core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, DEFAULT_LEASE_TIME_S
 from ..client_behaviour import Behaviour
+from ..older_releases import older_release
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
 from .family import Fixed, chosen
@@ -68,10 +69,11 @@ class LanFamily:
         nodes = chosen(fixed, "nodes", rng.choice((2, 2, 3)))
         if not 2 <= nodes <= MAX_SERVERS or fixed.get("classic"):
             raise ValueError(f"the family {self.name!r} needs 2 to {MAX_SERVERS} nodes, none of them classic")
-        if self.segments > 1 and "older" in fixed:
-            raise ValueError("older releases cannot serve unrelated subnets; leave out --older")
-        # Older releases cap leases at 18 hours.
-        leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or "older" not in fixed]
+        is_limited = "older" in fixed and not older_release(str(fixed["older"])).replicates
+        if self.segments > 1 and is_limited:
+            raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
+        # They also cap leases at 18 hours.
+        leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not is_limited]
         lease_s = chosen(fixed, "lease_s", DEFAULT_LEASE_TIME_S if self.is_readme else rng.choice(leases_s))
         segments: list[Segment] = []
         for position in range(self.segments):

@@ -27,7 +27,7 @@ class Availability:
         self.connected_since: dict[tuple[int, int], float] = {}
         self.changed_at = 0.0
         self.has_failing_disk = False
-        self.upgraded_at = -math.inf  # when the last older release was replaced; infinite until then
+        self.upgraded_at = -math.inf  # when the last release before 0.3 was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
@@ -45,7 +45,7 @@ class Availability:
         self.has_failing_disk = any(host.disk_fails for host in self.hosts)
         if before != (self.working_since, self.connected_since):
             self.changed_at = now
-        if any(host.release is not None for host in self.hosts):
+        if not all(host.replicates for host in self.hosts):
             self.upgraded_at = math.inf
         else:
             self.upgraded_at = min(self.upgraded_at, now)
@@ -54,7 +54,7 @@ class Availability:
 
     def _can_replicate(self, a: DdhcpHost, b: DdhcpHost) -> bool:
         is_cut = self._network.is_cut(a.number, b.number) or self._network.is_cut(b.number, a.number)
-        return a.link_is_up and b.link_is_up and not is_cut and a.release is None and b.release is None
+        return a.link_is_up and b.link_is_up and not is_cut and a.replicates and b.replicates
 
     def is_ready(self, number: int) -> bool:
         """Return whether a simulated server has been working long enough to answer."""
