@@ -252,6 +252,7 @@ PEERS = response(peers=array(PEER), left_out=unsigned())
 PEER_DOWN = response(
     name=_NODE_NAME, address=_NODE_ADDRESS, already_down=boolean(), lead_time_s=unsigned("Configured lead time")
 )
+RETIRED = response(name=_NODE_NAME, address=_NODE_ADDRESS)
 DRAINING = response(draining=boolean(), blocks=integer("Blocks to hand over"), takers=integer("Eligible peers"))
 
 EVENT = record(

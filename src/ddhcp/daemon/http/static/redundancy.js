@@ -41,7 +41,7 @@ function partnerRow(peer) {
     element("p", {}, element("strong", {}, `${name}: ${peer.phase}. `), plain(peer.meaning ?? "") + ends),
     element("div", { class: "tools" },
       peer.state === "unreachable" ? action("Declare down", declareDown) : "",
-      peer.state === "up" ? "" : action("Retire", retire)));
+      peer.state !== "up" && peer.meaning ? action("Retire", retire) : ""));
 }
 
 function declareDown(peer) {
