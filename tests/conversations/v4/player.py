@@ -224,7 +224,7 @@ class _Player:
     def _decline(self, client: Client, _: str) -> None:
         self._boot(client, "")
         declined = client.address
-        self._outcome.situation += f", declines {self._outcome.facts.pop('address')}"
+        self._outcome.situation += f", declines {self._outcome.facts.pop('address', 'none')}"
         if declined:
             client.is_up = False
             self._send(client, c.DECLINE, wanted=declined, server=client.server)

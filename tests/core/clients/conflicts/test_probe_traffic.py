@@ -227,7 +227,7 @@ def test_a_client_that_answers_just_after_its_release_is_no_conflict():
 
 
 def test_a_stock_that_cannot_be_completed_does_not_keep_the_node_awake():
-    segment = Segment(pool=Pool(POOL.prefix, 29, 8))
+    segment = Segment(Policy(subnets=(Subnet(Network(POOL.prefix, 29)),)), pool=Pool(POOL.prefix, 29, 8))
     bound = segment.lease(1)
     segment.pass_time(5)
     segment.answers_for = {bound: mac(1)}.get
