@@ -155,7 +155,7 @@ class TestRefusals:
             decode(data + tail)
         assert caught.value.reason == "length-mismatch"
 
-    @pytest.mark.parametrize("command", sorted(set(range(256)) - {1, 2, 16, 17, 18, 19, *range(32, 49)}))
+    @pytest.mark.parametrize("command", sorted(set(range(256)) - {1, 2, 16, 17, 18, 19, *range(32, 52)}))
     def test_unknown_commands_are_refused(self, command: int) -> None:
         with pytest.raises(DecodeError) as caught:
             CODEC.decode(CAPTURED[0][:14] + bytes([command, 0]))

@@ -40,7 +40,7 @@ class SendMulticast:
 
 @dataclass(slots=True, init=False)
 class SendUnicast:
-    """Send ``data`` to port 1235 of the peer at IPv6 link-local ``destination`` (16 bytes)."""
+    """Send ``data`` to ``destination`` (16 bytes): to port 1235 if it is link-local, else as a routed datagram."""
 
     data: bytes
     destination: bytes

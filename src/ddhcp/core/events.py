@@ -62,7 +62,7 @@ class PeersNamed:
 class SwarmReceived:
     """A datagram has arrived on the server link.
 
-    ``source``: the sender's 16-byte address. ``multicast``: it was sent to a group (port 1234) rather than to this node
+    ``source``: the 16-byte source address. ``multicast``: it was sent to a group (port 1234) rather than to this node
     (port 1235). ``waited_s``: how long it was queued.
     """
 
@@ -264,6 +264,18 @@ class DeclarePeerDown:
 
 
 @dataclass(slots=True, frozen=True)
+class RetirePeer:
+    """The operator removes the node at ``address`` (16 bytes) from the swarm for good."""
+
+    address: bytes
+
+
+@dataclass(slots=True, frozen=True)
+class EndWaits:
+    """The operator confirms that no lease unknown to this node is running, which ends all its waits for such leases."""
+
+
+@dataclass(slots=True, frozen=True)
 class StoreHealth:
     """Writes to the lease store have begun to fail, or succeed again."""
 
@@ -294,4 +306,7 @@ Event = (
     | SendFailed
     | DeclarePeerDown
     | StoreHealth
+    | RetirePeer
+    | EndWaits
+    | PeersNamed
 )

@@ -89,6 +89,9 @@ class Node:
             e.ResetStatistics: self._on_reset_statistics,
             e.Reconfigure: self._on_reconfigure,
             e.DeclarePeerDown: self._on_declare_peer_down,
+            e.RetirePeer: self._on_retire_peer,
+            e.EndWaits: self._on_end_waits,
+            e.PeersNamed: self._on_peers_named,
             e.StoreHealth: self._on_store_health,
             e.SendFailed: self._on_send_failed,
             e.RegistryAnswered: self._on_registry_answered,
@@ -158,8 +161,9 @@ class Node:
         if event.node is not None:
             components.data_loss.restore(event.node)
             context.has_partner = event.node.has_partner
+            context.absence.alive_at, context.absence.has_resigned = event.node.alive_at, event.node.has_resigned
             if not context.link_up:
-                context.identify(event.node.node_id[:6], event.node.address)
+                components.identity.restore(event.node)
         self._peers.older.is_upgraded = is_upgrade(event)
         components.restorer.restore(event, now)
         for claim in event.claims:
@@ -167,9 +171,11 @@ class Node:
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
-        components.absences.on_absence(Cause.START, now)
+        components.detector.review_routes()
+        alive_at = context.absence.alive_at
+        components.absences.on_absence(Cause.START, now, 0.0 if alive_at is None else now - alive_at)
         if context.has_partner and not context.link_up:
-            self._join_swarm(now)
+            components.join_swarm(now)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
         if self._context.stopping:
@@ -178,16 +184,23 @@ class Node:
         self._own_blocks.abandon()
         self._components.claims.on_stop()
         self._components.ack_gate.run(now)
+        self._components.resignation.prepare(now)
         self._components.supervisor.stop(now)
 
     def _finish_stop(self, now: float) -> None:
-        if self._components.supervisor.finish_stop(now):
-            self._has_stopped = True
-            if self._components.table.ours:
-                self._components.announcer.announce_last(now)
-            self._components.persisted_claims.save_all()
-            self._components.discovery.announce_shutdown(now)
-            self._context.effects.append(Stopped())
+        components = self._components
+        if not components.supervisor.finish_stop(now):
+            return
+        self._has_stopped = True
+        if components.table.ours:
+            components.announcer.announce_last(now)
+        components.persisted_claims.save_all()
+        resigns = components.resignation.resign()
+        if self._peers.partners:
+            components.persisted_peers.save_silences(now)
+            components.absences.note_alive(now)
+        components.discovery.announce_shutdown(now, resigns=resigns)
+        self._context.effects.append(Stopped())
 
     def _on_wake(self, event: e.Wake, now: float) -> None:
         self._components.schedule.run(now)
@@ -195,23 +208,13 @@ class Node:
     # --- links ----------------------------------------------------------------------------------
 
     def _on_server_link_up(self, event: e.ServerLinkUp, now: float) -> None:
-        components, context = self._components, self._context
-        former = context.address
-        context.identify(event.mac, event.address)
-        context.has_carrier = True
-        if former not in (event.address, UNKNOWN_ADDRESS):
-            components.restorer.change_address(former, now)
-            context.effects.append(components.data_loss.row())
-        self._join_swarm(now)
-        components.absences.on_absence(Cause.LINK_UP, now)
+        self._components.identity.on_link_up(event.mac, event.address, now)
 
-    def _join_swarm(self, now: float) -> None:
-        self._context.link_up, self._context.link_up_at = True, now
-        self._components.discovery.discover_peers(now)
-        self._ownership.link_up(now)
-        self._components.detector.set_links(self._components.policies.links, now)
+    def _on_peers_named(self, event: e.PeersNamed, now: float) -> None:
+        self._components.roster.set_named(event.addresses, now)
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
+        self._components.identity.on_link_down()
         self._context.has_carrier, self._context.link_up = False, self._context.has_partner
         self._components.detector.set_links(self._components.policies.links, now)
 
@@ -220,14 +223,29 @@ class Node:
             self._ownership.send_failed(event.left, now)
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
-        self._context.can_commit = event.is_writable
-        self._components.supervisor.review_all()
-        self._context.internal_events.append(AddressesFree())
+        components, context = self._components, self._context
+        was_muted, context.can_commit = context.is_muted, event.is_writable
+        if was_muted and not context.is_muted:
+            components.join_swarm(now)
+            components.absences.on_absence(Cause.STORE_REPAIRED, now)
+        components.supervisor.review_all()
+        context.internal_events.append(AddressesFree())
 
     def _on_declare_peer_down(self, event: e.DeclarePeerDown, now: float) -> None:
         peer = self._peers.get(event.address)
         if peer is not None:
-            self._components.detector.declare_down(peer, now, "operator")
+            self._components.roster.declare_down(peer, now, now)
+            self._components.roster.announce(now)
+
+    def _on_retire_peer(self, event: e.RetirePeer, now: float) -> None:
+        self._components.roster.retire(event.address, now, now)
+        self._components.roster.announce(now)
+
+    def _on_end_waits(self, event: e.EndWaits, now: float) -> None:
+        self._context.log(logging.WARNING, "waits-ended")
+        self._components.absences.confirm(now)
+        self._components.detector.end_waits(now)
+        self._components.supervisor.end_waits(now)
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
         components, nodes = self._components, self._context.nodes
@@ -397,7 +415,7 @@ class Node:
 
     def peers_of_ours(self) -> list[StoredPeer]:
         """Return the persisted ddhcp peers."""
-        return self._components.persisted_peers.rows()
+        return self._components.persisted_peers.rows(self._handled_at)
 
     def statistics(self) -> dict[str, int]:
         """Return all counters and gauges by name, using the names of ddhcpd where it has them."""

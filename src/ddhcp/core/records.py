@@ -32,10 +32,13 @@ class StoredClaim:
 
 @dataclass(slots=True, frozen=True)
 class StoredPeer:
-    """A known ddhcp peer, by its server link ``address``.
+    """A known ddhcp peer, by its identity (``address``).
 
     ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
-    it is a failover partner, else 0. ``is_down``: it was declared down.
+    it is a failover partner, else 0. ``is_down``: it was declared down, or ``has_resigned``.
+    ``locator``: where it is reached, b"" if at ``address``. ``capabilities``: from its HELLO, 0 if unknown.
+    ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
+    ``protected_until``: before this, its free addresses are not taken. ``retired_at``: when it was retired.
     """
 
     address: bytes
@@ -44,30 +47,42 @@ class StoredPeer:
     name: str = ""
     partner_address: int = 0
     is_down: bool = False
+    locator: bytes = b""
+    capabilities: int = 0
+    silent_s: float = 0.0
+    sequence: int = 0
+    has_resigned: bool = False
+    protected_until: float | None = None
+    retired_at: float | None = None
 
 
 @dataclass(slots=True, frozen=True)
 class StoredNode:
-    """This node's identity on the server link, which it needs to serve when it starts without carrier there.
+    """This node's lasting identity: 16 bytes (``address``) and ``node_id``.
 
     ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
-    ``has_partner``: the node has had a failover partner.
+    ``has_partner``: the node has had a failover partner. ``link_address``: its latest address on the server link, b""
+    if that is ``address``. ``alive_at``: when it was last known to run. ``has_resigned``: its partners may end its
+    leases without it.
     """
 
     address: bytes
     node_id: bytes
     sequence: int
     has_partner: bool = False
+    link_address: bytes = b""
+    alive_at: float | None = None
+    has_resigned: bool = False
 
 
 @dataclass(slots=True, frozen=True)
 class StoredMember:
     """A member of a replica set.
 
-    ``node``: its server link address (16 bytes), b"" for this node. ``rank``: the order of joining, below 2^32.
+    ``node``: its identity (16 bytes), b"" for this node. ``rank``: the order of joining, below 2^32.
     ``state``: 0 joining, 1 active, 2 down. ``lost_at``: when it was declared down or lost its disk, so that what it
     granted earlier may be unknown; None if neither happened. ``is_covered``: it is down, and this node has every
-    lease that it replicated.
+    lease that it replicated. ``is_cleared``: this node knows all that it granted before ``lost_at``.
     """
 
     node: bytes
@@ -75,6 +90,7 @@ class StoredMember:
     state: int
     lost_at: float | None = None
     is_covered: bool = False
+    is_cleared: bool = False
 
 
 @dataclass(slots=True, frozen=True)

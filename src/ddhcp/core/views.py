@@ -14,6 +14,7 @@ class BlockView:
     ``owner``, ``owner_address``, ``owner_name``: the owner's 8-byte id, 16-byte address and name; zeros or "" if
         unknown.
     ``claim_count``: inquiries sent. ``offered``, ``leased``: address counts, None for another node's block.
+    ``service``, ``reason``, ``meaning``: what this node does in the block, and why; "" if it does not store it.
     """
 
     index: int
@@ -25,6 +26,9 @@ class BlockView:
     timeout_s: int
     owner_address: bytes = bytes(16)
     owner_name: str = ""
+    service: str = ""
+    reason: str = ""
+    meaning: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +100,8 @@ class ReplicaPeerView:
 
     ``state``: "up", "unreachable" or "down". ``silent_s``: seconds since it was last heard, or since this node started.
     ``is_on_client_link``: it is unreachable on the server link, but still heard on a client link.
+    ``phase``: its state in the table of failover states; ``ends_s``: until that or its wait ends by itself, or None.
+    ``locator``: its present address. ``is_heard``: it does not acknowledge, but its own messages arrive.
     """
 
     address: bytes
@@ -104,6 +110,10 @@ class ReplicaPeerView:
     silent_s: float
     is_partner: bool
     is_on_client_link: bool
+    phase: str = "normal"
+    ends_s: float | None = None
+    locator: bytes = b""
+    is_heard: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +123,9 @@ class RedundancyView:
     ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended. ``recovering_s``: for how
     much longer the node does not allocate because it lost data or was declared down. ``lease_cap_s``: the longest lease
     in the prefix that classic or older nodes share; None without such nodes. ``takeover_s``: until the free addresses
-    of peers that are down can be used.
+    of peers that are down can be used. ``is_strict``: no timer declares a peer down. ``has_resigned``: this node has
+    not met its partners since it stopped in order. ``unconfirmed_s``: for how much longer it waits for them before it
+    allocates. ``unreached``: the addresses of the named peers, if none has ever answered.
     """
 
     leases: int
@@ -122,6 +134,10 @@ class RedundancyView:
     recovering_s: float
     lease_cap_s: int | None
     takeover_s: float
+    is_strict: bool = False
+    has_resigned: bool = False
+    unconfirmed_s: float = 0.0
+    unreached: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

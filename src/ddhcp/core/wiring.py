@@ -47,6 +47,9 @@ from .failover.absences import Absences
 from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
+from .failover.own_identity import OwnIdentity
+from .failover.resignation import Resignation
+from .failover.roster import RosterExchange
 from .failover.supervisor import Supervisor
 from .identity.peer import Peer
 from .membership.address_usage import AddressUsage
@@ -84,11 +87,13 @@ from .roaming.lease_lookup import Lookup
 from .roaming.release_forwarding import ReleaseForwarding
 from .roaming.remote_renewals import RemoteRenewals
 from .roaming.request_forwarding import Forwarding
+from .state.absence import Cause
 from .state.component import State
 from .state.internal_events import (
     AddressesFree,
     BlockSettled,
     ClientLocated,
+    IdentitySettled,
     OtherServerChosen,
     PeerChanged,
     RecordsStored,
@@ -113,8 +118,8 @@ class Components(State):
         sync = ClaimSync(self)
         learning = self.learning = Learning(self)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
-        self.persisted_peers = PersistedPeers(self)
         detector = self.detector = FailureDetector(self)
+        self.persisted_peers = PersistedPeers(self, detector)
         self.peer_log = PeerLog(self)
         self.strangers = Strangers(self, discovery, learning)
         activity = self.activity = PeerActivity(self, sync, self.peer_log)
@@ -163,7 +168,13 @@ class Components(State):
         self.supervisor = Supervisor(
             self, own_blocks, channels, authority, agreement, selector, claim_takeover, takeover, balancer
         )
-        self.absences = Absences(self, ownership, channels, self.supervisor)
+        self.absences = Absences(self, ownership, channels, data_loss, self.supervisor)
+        self.takeover = takeover
+        self.resignation = Resignation(self, detector, channels, publisher, balancer)
+        roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)
+        self.identity = OwnIdentity(
+            self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster
+        )
 
         # who may have an address; its conflict probes run on the client links
         policies = self.policies = PolicyResolver(self)
@@ -227,7 +238,8 @@ class Components(State):
             Step(ownership.refresh),
         )  # fmt: skip
         while_running = Schedule(
-            lambda: not context.stopping, ack_gate, detector, balancer, discovery, self.subnet_exchange, self.usage,
+            lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
+            balancer, discovery, self.subnet_exchange, self.usage,
             self.strangers,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
@@ -236,6 +248,13 @@ class Components(State):
         self.schedule = Schedule(
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels
         )
+
+    def join_swarm(self, now: float) -> None:
+        """Count the server link as up: greet the peers, announce this node's blocks and listen for failures."""
+        self.context.link_up, self.context.link_up_at = True, now
+        self.discovery.discover_peers(now)
+        self.ownership.link_up(now)
+        self.detector.set_links(self.policies.links, now)
 
     def ensure_supply(self, now: float) -> None:
         """Claim blocks for the directly attached clients if few addresses are free. Blocks count once reviewed."""
@@ -246,6 +265,8 @@ class Components(State):
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
         self._dispatch(now)
+        if self.context.absence.is_unconfirmed or not self.context.can_commit:
+            self.absences.review(now)
         if sets.to_review or self.table.changed:
             self.supervisor.review_queued(now)
             self._dispatch(now)
@@ -275,6 +296,10 @@ class Components(State):
                     self.termination.require_probes(event.index)
                 elif isinstance(event, ScopesRenumbered):
                     self._on_scopes_renumbered(now)
+                elif isinstance(event, IdentitySettled):
+                    self.context.has_carrier = True
+                    self.join_swarm(now)
+                    self.absences.on_absence(Cause.LINK_UP, now)
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
             if self.table.changed:  # a block that was just claimed must be open before its clients resume
@@ -297,6 +322,8 @@ class Components(State):
         if peer.partner_address and not self.context.has_partner:
             self.context.has_partner = True
             self.context.effects.append(self.data_loss.row())
-        self.persisted_peers.changed(peer)
+        self.persisted_peers.changed(peer, now)
         self.detector.watch(now)
         self.supervisor.on_peer_changed(peer, now)
+        if not peer.is_unreachable:
+            self.roster.on_peer_started(now)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import marshal
 import sqlite3
 from collections.abc import Callable, Iterable
+from dataclasses import astuple
 from typing import Any, Final
 
 from ..core.effects import (
@@ -37,6 +38,7 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
+from .contents import shifted
 from .history import write_history
 from .pool_change import BlockKeys
 
@@ -85,16 +87,15 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         claim = effect.claim
         return "claim", claim.index, claim.owner_id, claim.owner, claim.closed_until
     if isinstance(effect, SavePeer):
-        peer = effect.peer
-        return "peer", peer.address, peer.node_id, peer.known_until, peer.name, peer.partner_address, peer.is_down
+        return "peer", *astuple(effect.peer)
     if isinstance(effect, SaveHost):
         host = effect.host
         return "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed
     if isinstance(effect, SaveNode):
-        return "node", effect.node.address, effect.node.node_id, effect.node.sequence, effect.node.has_partner
+        return "node", *astuple(effect.node)
     if isinstance(effect, SaveReplicaSet):
         row = effect.replica_set
-        members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered) for x in row.members]
+        members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered, x.is_cleared) for x in row.members]
         return "replica_set", row.index, row.epoch, row.founder, members
     if isinstance(effect, SavePast):
         past = effect.past
@@ -182,12 +183,20 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
     elif isinstance(effect, SavePeer):
         peer = effect.peer
         until, name = peer.known_until + to_wall, peer.name.encode(errors="replace")
-        _insert(db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down)
+        _insert(
+            db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down, peer.locator,
+            peer.capabilities, peer.silent_s, peer.sequence, peer.has_resigned,
+            shifted(peer.protected_until, to_wall), shifted(peer.retired_at, to_wall),
+        )  # fmt: skip
     elif isinstance(effect, SaveHost):
         host = effect.host
         _insert(db, "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed)
     elif isinstance(effect, SaveNode):
-        _insert(db, "node", 1, effect.node.address, effect.node.node_id, effect.node.sequence, effect.node.has_partner)
+        node = effect.node
+        _insert(
+            db, "node", 1, node.address, node.node_id, node.sequence, node.has_partner, node.link_address,
+            shifted(node.alive_at, to_wall), node.has_resigned,
+        )  # fmt: skip
     elif isinstance(effect, SaveReplicaSet):
         _write_replica_set(db, keys.key(effect.replica_set.index), effect.replica_set, to_wall)
     elif isinstance(effect, ForgetReplicaSet):
@@ -209,8 +218,10 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
     _insert(db, "replica_set", key, row.epoch, row.founder)
     db.execute("delete from replica_member where first_address = ?", (key,))
     for position, member in enumerate(row.members):
-        lost_at = None if member.lost_at is None else member.lost_at + to_wall
-        _insert(db, "replica_member", key, position, member.node, member.rank, member.state, lost_at, member.is_covered)
+        _insert(
+            db, "replica_member", key, position, member.node, member.rank, member.state,
+            shifted(member.lost_at, to_wall), member.is_covered, member.is_cleared,
+        )  # fmt: skip
 
 
 def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:

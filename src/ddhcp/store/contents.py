@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from ..core.events import Start
 from ..core.records import (
@@ -37,12 +38,19 @@ where first_address between 0 and 4294967295
     and typeof(closed_until) = 'real' and abs(closed_until) < 1e11
 """
 _VALID_PEERS = """
-select address, node_id, known_until, name, partner_address, is_down from peer
+select address, node_id, known_until, name, partner_address, is_down, locator, capabilities, silent_s, sequence,
+    has_resigned, protected_until, retired_at
+from peer
 where typeof(address) = 'blob' and length(address) = 16
     and typeof(node_id) = 'blob' and length(node_id) = 8
     and typeof(known_until) = 'real' and abs(known_until) < 1e11
     and typeof(name) = 'blob' and is_down in (0, 1)
     and typeof(partner_address) = 'integer' and partner_address between 0 and 4294967295
+    and typeof(locator) = 'blob' and length(locator) in (0, 16) and typeof(capabilities) = 'integer'
+    and typeof(silent_s) = 'real' and silent_s between 0 and 1e11
+    and typeof(sequence) = 'integer' and sequence between 0 and 4294967295 and has_resigned in (0, 1)
+    and (protected_until is null or typeof(protected_until) = 'real' and abs(protected_until) < 1e11)
+    and (retired_at is null or typeof(retired_at) = 'real' and abs(retired_at) < 1e11)
 """
 _VALID_HOSTS = """
 select mac, address, name, version, author, is_removed from host
@@ -51,16 +59,18 @@ where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address b
     and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
 """
 _VALID_NODE = """
-select address, node_id, sequence, has_partner from node
+select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned from node
 where typeof(address) = 'blob' and length(address) = 16 and typeof(node_id) = 'blob' and length(node_id) = 8
     and typeof(sequence) = 'integer' and sequence >= 0 and has_partner in (0, 1)
+    and typeof(link_address) = 'blob' and length(link_address) in (0, 16) and has_resigned in (0, 1)
+    and (alive_at is null or typeof(alive_at) = 'real' and abs(alive_at) < 1e11)
 """
 _IS_VALID_MEMBER = """
 typeof(node) = 'blob' and length(node) in (0, 16) and typeof(rank) = 'integer' and rank between 0 and 4294967295
     and state in (0, 1, 2) and (lost_at is null or typeof(lost_at) = 'real' and abs(lost_at) < 1e11)
 """
 _VALID_MEMBERS = f"""
-select first_address, node, rank, state, lost_at, is_covered from replica_member where {_IS_VALID_MEMBER}
+select first_address, node, rank, state, lost_at, is_covered, is_cleared from replica_member where {_IS_VALID_MEMBER}
 order by first_address, position
 """
 # A set with a damaged member is skipped whole: otherwise addresses would be reused without that member's agreement.
@@ -119,17 +129,17 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
         StoredClaim(keys.index(key), owner_id, owner, until + to_boot)
         for key, owner_id, owner, until in db.execute(_VALID_CLAIMS)
     ]
-    found.peers = [
-        StoredPeer(address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down))
-        for address, node_id, until, name, partner_address, is_down in db.execute(_VALID_PEERS)
-    ]
+    found.peers = [_read_peer(row, to_boot) for row in db.execute(_VALID_PEERS)]
     found.hosts = [
         StoredHost(mac, address, name, version, author, bool(is_removed))
         for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
     ]
     found.replica_sets = _read_replica_sets(db, keys, to_boot)
-    for address, node_id, sequence, has_partner in db.execute(_VALID_NODE):
-        found.node = StoredNode(address, node_id, sequence, bool(has_partner))
+    for address, node_id, sequence, has_partner, link_address, alive_at, has_resigned in db.execute(_VALID_NODE):
+        alive_at = shifted(alive_at, to_boot)
+        found.node = StoredNode(
+            address, node_id, sequence, bool(has_partner), link_address, alive_at, bool(has_resigned)
+        )
     found.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
     valid = len(found.blocks) + len(found.leases) + len(found.claims) + len(found.peers) + len(found.hosts)
@@ -137,10 +147,25 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
     return found
 
 
+def shifted(at: float | None, offset: float) -> float | None:
+    """Convert an optional instant between boot time and the store's wall-clock time."""
+    return None if at is None else at + offset
+
+
+def _read_peer(row: tuple[Any, ...], to_boot: float) -> StoredPeer:
+    address, node_id, until, name, partner_address, is_down, locator, capabilities, silent_s, sequence = row[:10]
+    has_resigned, protected_until, retired_at = row[10:]
+    return StoredPeer(
+        address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down), locator,
+        capabilities, silent_s, sequence, bool(has_resigned), shifted(protected_until, to_boot),
+        shifted(retired_at, to_boot),
+    )  # fmt: skip
+
+
 def _read_replica_sets(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> list[StoredReplicaSet]:
     members: dict[int, list[StoredMember]] = {}
-    for key, node, rank, state, lost_at, is_covered in db.execute(_VALID_MEMBERS):
-        member = StoredMember(node, rank, state, None if lost_at is None else lost_at + to_boot, is_covered == 1)
+    for key, node, rank, state, lost_at, is_covered, is_cleared in db.execute(_VALID_MEMBERS):
+        member = StoredMember(node, rank, state, shifted(lost_at, to_boot), is_covered == 1, is_cleared == 1)
         members.setdefault(key, []).append(member)
     return [
         StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())))

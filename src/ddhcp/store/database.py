@@ -356,6 +356,8 @@ class SqliteStore:
             db.execute("update block set promised_until = promised_until + ?", (step,))
             db.execute("update claim set closed_until = closed_until + ?", (step,))
             db.execute("update peer set known_until = known_until + ?", (step,))
+            db.execute("update peer set protected_until = protected_until + ?1, retired_at = retired_at + ?1", (step,))
+            db.execute("update node set alive_at = alive_at + ?", (step,))
             db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
             db.execute("update lease set held_until = held_until + ? where granted_s > 0", (step,))

@@ -77,5 +77,16 @@ MIGRATIONS = (
     alter table past add column circuit_id blob not null default x'';
     alter table past add column remote_id blob not null default x'';
     alter table past add column node blob not null default x'';
+    alter table peer add column locator blob not null default x'';
+    alter table peer add column capabilities integer not null default 0;
+    alter table peer add column silent_s real not null default 0.0;
+    alter table peer add column sequence integer not null default 0;
+    alter table peer add column has_resigned integer not null default 0;
+    alter table peer add column protected_until real;
+    alter table peer add column retired_at real;
+    alter table replica_member add column is_cleared integer not null default 0;
+    alter table node add column link_address blob not null default x'';
+    alter table node add column alive_at real;
+    alter table node add column has_resigned integer not null default 0;
     """,
 )

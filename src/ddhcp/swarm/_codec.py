@@ -63,7 +63,7 @@ class SwarmCodec:
         )
 
     def extension(self, command: int, payload: bytes, count: int = 0) -> bytes:
-        """Encode a ddhcp-only peer command (32..48) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
+        """Encode a ddhcp-only peer command (32..51) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
         if not c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
             raise ValueError(f"command {command} is not an extension")
         if len(payload) > c.MAX_EXTENSION_PAYLOAD:

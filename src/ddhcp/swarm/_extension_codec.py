@@ -49,6 +49,15 @@ from ._fields import (
 from ._legacy_replication import RETIRED_READERS, RETIRED_WRITERS
 from ._messages import Extension
 from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
+from .identity import (
+    CLONE_CHECK_FIXED,
+    CloneCheck,
+    Roster,
+    read_clone_check,
+    read_roster,
+    write_clone_check,
+    write_roster,
+)
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
 DECODE_CACHE_SIZE: Final = 64  # cached multicast messages, of at most 1.4 kB each
@@ -67,6 +76,7 @@ _IS_LEAVING = 2  # HELLO
 _OWNS_NOTHING = 4  # HELLO
 _ARE_OWNED = 8  # HELLO
 _ARE_DOUBTED = 16  # HELLO
+_RESIGNS = 32  # HELLO
 _IS_PROMISE = 1  # HEARSAY
 _HOLDS_IT = 1  # FOUND
 _IS_NOTE = 1  # LOOKUP
@@ -166,7 +176,7 @@ def _write_hello(m: Hello) -> Encoded:
     plan = [(_PLAN, m.plan)] if m.plan else []
     blocks = [(_BLOCKS, struct.pack(f"!{len(m.blocks)}I", *m.blocks))] if m.blocks else []
     flags = _WANTS_ANSWER * m.wants_answer | _IS_LEAVING * m.is_leaving | _OWNS_NOTHING * m.owns_nothing
-    flags |= _ARE_OWNED * m.are_owned | _ARE_DOUBTED * m.are_doubted
+    flags |= _ARE_OWNED * m.are_owned | _ARE_DOUBTED * m.are_doubted | _RESIGNS * m.resigns
     served = [(_SERVED, _SERVED_LINK.pack(x.address, x.prefix_len, x.terms)) for x in m.served[:MAX_SERVED]]
     name = [(_NAME, m.name.encode("ascii", "replace")[:MAX_NAME_BYTES])] if m.name else []
     wanted = [(_WANTED, b"".join(m.wanted[:MAX_WANTED]))] if m.wanted else []
@@ -207,6 +217,8 @@ _WRITERS: dict[type, Callable[..., Encoded]] = {
     Hello: _write_hello,
     Sync: _write_sync,
     Subnets: write_subnets,
+    Roster: write_roster,
+    CloneCheck: write_clone_check,
     LookupMessage: _write_lookup,
     Found: _write_found,
     Locate: _write_locate,
@@ -239,7 +251,7 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     return Hello(
         wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
         are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),
-        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE],
+        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE], bool(flags & _RESIGNS),
     )  # fmt: skip
 
 
@@ -266,6 +278,8 @@ _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
     **RETIRED_READERS,
     c.SYNC: (SYNC_HEAD, _read_sync),
     c.HELLO: (_HELLO, _read_hello),
+    c.ROSTER: (_NOTHING, read_roster),
+    c.CLONE_CHECK: (CLONE_CHECK_FIXED, read_clone_check),
     c.SUBNETS: (SUBNETS_FIXED, read_subnets),
     c.LOOKUP: (
         _CLIENT_KEY,

@@ -36,6 +36,7 @@ MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
 COVERS_LOSSES: Final = 16  # the sender has every lease replicated by members that are now down
 CONFIRMS_CLAIM: Final = 32  # the receiver's claim on the block is certainly still valid at the sender
 IS_FENCED: Final = 64  # the sender may have been declared down without knowing it
+HAS_OWN_GRANTS: Final = 128  # the sender still has every lease that it granted before its latest loss
 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")

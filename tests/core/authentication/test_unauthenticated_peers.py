@@ -54,6 +54,7 @@ from ddhcp.swarm import (
     SwarmCodec,
     WantedClient,
 )
+from ddhcp.swarm.identity import IS_RETIRED, CloneCheck, Roster, RosterEntry
 from ddhcp.swarm.sync import NOT_LOST, AddressRecord, BlockSection, Sync
 from support.virtual_lan import LEASE_S, VirtualLan
 from support.virtual_swarm import VirtualSwarm
@@ -182,6 +183,8 @@ CASES: dict[str, Callable[[KeyedPair], ExtensionMessage | bytes]] = {
     "Hearsay of a third": lambda w: Hearsay((HeardClaim(w.block, 600, b"t" * 8, KEYLESS_PEER[:-1] + b"\x98"),)),
     "Subnets": lambda w: Subnets(b"d" * 8, usage=((w.free_address, 4000),)),
     "Sync": lambda w: forged_sync(w, w.address),
+    "Roster": lambda w: Roster((RosterEntry(w.swarm.addresses[1], verdict=IS_RETIRED),)),
+    "CloneCheck": lambda w: CloneCheck(w.swarm.addresses[0], b"stranger", uptime_ms=10**9, must_yield=True),
     "Memo": lambda w: Memo(b"\1" + bytes(8)),
     "Hearsay promise": lambda w: Hearsay(
         (HeardClaim(w.others_block, 60_000, b"x" * 8, w.swarm.addresses[1]),), is_promise=True

@@ -393,6 +393,7 @@ def test_a_server_that_cannot_commit_takes_no_claim_over(a, b):
     assert claimed.isdisjoint(lan.nodes[b].own_blocks(lan.now))
     lan.feed(b, e.StoreHealth(True))
     assert lan.renew(clients) == {LEASE_S}
+    lan.run_for(15)
     assert claimed <= lan.nodes[b].own_blocks(lan.now)
 
 
@@ -537,8 +538,8 @@ def test_the_survivor_serves_after_a_step_of_its_wall_clock(a, b):
 
 
 @either
-def test_a_returning_server_renews_no_expired_lease_before_it_has_compared(a, b):
-    lan, (sleeper, *_) = pair(4)
+def test_in_never_mode_a_returning_server_renews_no_expired_lease_before_it_has_compared(a, b):
+    lan, (sleeper, *_) = pair(4, peer_down_after_s=NEVER)
     lan.kill(a)
     lan.feed(b, e.DeclarePeerDown(lan.addresses[a]))
     lan.run_for(1.8 * LEASE_S)

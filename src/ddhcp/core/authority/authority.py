@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ..compat.capabilities import plan_differs
+from ..identity.peer import Peer
 from ..membership.startup_learning import Learning
 from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
@@ -16,13 +17,15 @@ from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from ..state.lease import SELF, Lease, is_taken
-from ..state.replica_sets import SYNC_WAIT_S, ReplicaSet
+from ..state.lease import KEPT, SELF, Lease, is_taken
+from ..state.replica_sets import NOBODY, SYNC_WAIT_S, ReplicaSet
 from . import states
-from .states import AuthorityState
+from .states import AuthorityState, PeerState
 
 # A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
 COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
+REPORTED_WITHIN_S: Final = 2.0  # replicas ignore an expiry that differs from theirs by no more than this
+SHORTEST_CAPPED_S: Final = 300  # with less time left, the client is better off rebinding to the partner
 PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
 
 
@@ -50,6 +53,10 @@ class Authority(Component):
             return states.FENCED
         if replicas.is_settling(now):
             return states.SETTLING
+        # Rules 9 and 10. The partner ends leases without this node, which would go on renewing them.
+        context, absence = self._context, self._context.absence
+        if absence.is_partner_alive and (absence.has_resigned or context.is_muted):
+            return states.LEFT_TO_PARTNER
 
         # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
@@ -64,6 +71,12 @@ class Authority(Component):
         elif replicas.epoch:
             return states.UNCLAIMED
 
+        if context.is_muted:
+            return states.STORE_FAILED
+        # Rule 11. This node hangs and is declared down; the partner leases its free addresses; after a power cut
+        # this node boots first, and would lease them again. A clone would do the same to its original.
+        if now < absence.waits_until or context.transport.is_checking:
+            return states.UNCONFIRMED
         # Rule 1. While this node was away, a member declared it down and took over its free addresses.
         if replicas.syncing_since is not None:
             return states.SYNCING
@@ -93,6 +106,8 @@ class Authority(Component):
             return math.inf
         if state is states.SETTLING:
             return (replicas.syncing_since or 0.0) + SYNC_WAIT_S
+        if state is states.UNCONFIRMED and now < self._context.absence.waits_until:
+            return self._context.absence.waits_until
         if state is states.RECOVERING:
             return self._times.recovered_at(replicas, SELF)
         if state is states.UNKNOWN_LEASES:
@@ -108,6 +123,71 @@ class Authority(Component):
             self._context.internal_events.append(AddressesFree())
         self._leases.set_open(index, state is states.NORMAL)
         return state
+
+    # --- peers ------------------------------------------------------------------------------------
+
+    def peer_state(self, peer: Peer, now: float) -> PeerState:
+        """Derive the state of a partner or replica. For a reachable one this takes time for each shared block."""
+        if peer.has_resigned:
+            return states.PEER_STOPPED
+        if peer.is_down:
+            return states.PEER_DOWN
+        if self._context.absence.is_unconfirmed and peer.partner_address:
+            return states.PEER_UNCONFIRMED
+        if peer.is_unreachable or peer.has_failed:
+            return states.PEER_INTERRUPTED
+        for replicas in self._replica_sets.shared_with(peer.address):
+            if self._times.is_recovering(replicas, SELF, now) or self._times.is_recovering(replicas, peer.address, now):
+                return states.PEER_RECOVERING
+        return states.PEER_NORMAL
+
+    # --- clients without a record -----------------------------------------------------------------
+
+    def believes(self, address: int, evidence: int, now: float) -> bool:
+        """Return whether to grant an address that a client names, although this node may not allocate it (rule 12)."""
+        leases, context, index = self._leases, self._context, self._context.pool.index_of(address)
+        state, holder = self.state(index, now), leases.binding(address)
+        if state is states.NORMAL and holder is None and leases.allocator(address) == SELF:
+            return False  # the ordinary case
+        if not state.is_serving or state.is_held or not self._may_believe(address, evidence):
+            return False
+        replicas = self._replica_sets.at(address)
+        if not replicas.has_active(SELF) or context.transport.is_checking:
+            return False
+        if holder is not None:  # the partner may have freed and reassigned it
+            return holder.state is KEPT and context.absence.is_unconfirmed and not context.is_strict
+        allocator = leases.allocator(address)
+        if allocator == SELF:
+            return state is states.UNCONFIRMED or (state is states.RECOVERING and evidence >= states.A_MEMORY)
+        # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
+        sets = self._replica_sets
+        others = [peer.address for peer in replicas.peers if peer.address != allocator and allocator != NOBODY]
+        if any(sets.seniority(replicas, node) < sets.seniority(replicas, SELF) for node in others):
+            return False
+        # The allocator rejoins with an empty disk and is cut off; after the lead time it leases the address again.
+        if replicas.has_live(allocator) and self._times.is_recovering(replicas, allocator, now):
+            return False
+        return self._is_partner_believed(allocator, evidence, now)
+
+    def _may_believe(self, address: int, evidence: int) -> bool:
+        context = self._context
+        if not self._peers.partners and not context.has_partner:
+            return False
+        if context.is_strict and (evidence < states.A_LEASE or context.absence.has_resigned):
+            return False
+        return context.can_commit and self._leases.plan.is_dynamic(address) and not self._leases.is_reserved(address)
+
+    def _is_partner_believed(self, node: bytes, evidence: int, now: float) -> bool:
+        """Return whether a client may have got an address from a partner that cannot tell. NOBODY stands for any."""
+        context = self._context
+        for peer in self._peers.partners.values():
+            is_silent = peer.is_unreachable or peer.has_failed or context.absence.is_unconfirmed
+            # A resigned partner returns beyond a partition and leases an address; this node would end that lease alone.
+            may_keep_it = peer.has_resigned and context.is_strict
+            is_candidate = node in (peer.address, NOBODY) and is_silent and not may_keep_it
+            if is_candidate and evidence >= self.peer_state(peer, now).believed:
+                return True
+        return False
 
     # --- addresses --------------------------------------------------------------------------------
 
@@ -140,7 +220,12 @@ class Authority(Component):
         """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
         absence = self._context.absence
         frozen_s = absence.clock_stopped_s if lease.renewed_at <= absence.clock_resumed_at else 0.0
-        return lease.expires_at - frozen_s <= now and self._replica_sets.at(lease.address).syncing_since is not None
+        if lease.state is not KEPT and lease.expires_at - frozen_s > now:
+            return False
+        is_syncing = (
+            lease.expires_at - frozen_s <= now and self._replica_sets.at(lease.address).syncing_since is not None
+        )
+        return is_syncing or now < absence.waits_until
 
     def _may_bind(self, address: int, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
@@ -177,18 +262,33 @@ class Authority(Component):
     def open_reserved(self, address: int, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
         index = self._context.pool.index_of(address)
-        if self._replica_sets.get(index) is not None or self._learning.is_running or self._is_capped(index, now):
+        if self._is_unserved(index, now) and self._is_reserved_everywhere(address, None):
+            self._open(index, [x for x in self._peers.partners.values() if x.address == self.owner_address(index)])
+
+    def open_for_belief(self, address: int, evidence: int, now: float) -> None:
+        """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed."""
+        index = self._context.pool.index_of(address)
+        if self._leases.has_block(index) or not self._may_believe(address, evidence):
             return
-        block = self._table.get(index)
+        owner = self.owner_address(index) or NOBODY
+        if self._is_unserved(index, now) and self._is_partner_believed(owner, evidence, now):
+            self._open(index, [peer for peer in self._peers.partners.values() if not peer.is_down])
+
+    def _is_unserved(self, index: int, now: float) -> bool:
+        if self._leases.has_block(index) or self._is_capped(index, now):
+            return False
+        if self._learning.is_running and not self._context.absence.is_unconfirmed:
+            return False
+        block, partner = self._table.get(index), self._peers.partners.get(self.owner_address(index) or b"")
         is_unclaimed = block is None or (
             block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
         )
-        partner = self._peers.partners.get(self.owner_address(index) or b"")
-        is_unserved = is_unclaimed or (partner is not None and partner.is_unreachable)
-        if is_unserved and self._is_reserved_everywhere(address, None):
-            replicas = self._replica_sets.create(index)
-            if partner is not None:
-                self._replica_sets.join(replicas, partner.address)
+        return is_unclaimed or (partner is not None and partner.is_unreachable)
+
+    def _open(self, index: int, members: list[Peer]) -> None:
+        replicas = self._replica_sets.create(index)
+        for peer in members:
+            self._replica_sets.join(replicas, peer.address)
 
     # --- lease time -------------------------------------------------------------------------------
 
@@ -228,8 +328,16 @@ class Authority(Component):
             return self._replica_limit_s(index, lease_s, now) >= lease_s
         return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
-    def cover(self, index: int, lease_s: int, now: float) -> int:
-        """Return for how long a lease in a served address block may run, renewing the claim if necessary."""
+    def cover(self, address: int, lease_s: int, now: float) -> int:
+        """Return for how long a lease of an address in a served block may run, renewing the claim if necessary."""
+        index = self._context.pool.index_of(address)
+        if self.is_capped_by_resignation(address):
+            # Rule 10. The partner knows only the expiry that this node reported, and ends the lease then.
+            lease = self._leases.binding(address)
+            left_s = 0 if lease is None or lease.state is KEPT else int(lease.expires_at - now - REPORTED_WITHIN_S)
+            if left_s < min(lease_s // 4, SHORTEST_CAPPED_S):
+                return 0
+            lease_s = min(lease_s, left_s)
         block = self._table.ours.get(index)
         if block is None:
             return self._replica_limit_s(index, lease_s, now)
@@ -239,6 +347,15 @@ class Authority(Component):
         if covered_s < COVERS_ANY_LEASE_S:
             return covered_s
         return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
+
+    def is_capped_by_resignation(self, address: int) -> bool:
+        """Return whether the binding of ``address`` dates from before a resignation that still binds this node."""
+        context = self._context
+        if not context.absence.has_resigned or not context.is_strict:
+            return False
+        lease = self._leases.binding(address)
+        is_reserved = self._leases.plan.reservation(address) is not None
+        return lease is not None and not is_reserved and not lease.is_pending and lease.since is None
 
     def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
         block = self._table.get(index)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from ..authority.authority import Authority
+from ..authority.states import A_LEASE, A_MEMORY, A_WISH, NOTHING
 from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
 from ..policy import Probe, Reservation
@@ -104,6 +105,18 @@ class Applicant:
         """Return whether ``lease``, in any state, is this client's."""
         return lease is not None and belongs(lease, self.key, self.chaddr)
 
+    def names(self, address: int) -> bool:
+        """Return whether the client's message asks for ``address``."""
+        return False
+
+    def evidence(self, address: int, occasion: Occasion) -> int:
+        """Return how much the client's message suggests that it has been granted ``address``."""
+        if occasion is RENEWING or occasion is REBINDING:
+            return A_LEASE
+        if occasion is REBOOTING:
+            return A_MEMORY
+        return A_WISH if (occasion is OFFER or occasion is SELECTING) and self.names(address) else NOTHING
+
 
 class Eligibility(Component):
     """The one rule for who gets an address. It changes nothing."""
@@ -128,15 +141,27 @@ class Eligibility(Component):
                 return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion) else misfit
 
         # 2. Authority. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about.
-        if self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
+        is_believed = False
+        if (
+            peer is None
+            and self._context.has_partner
+            and not (is_running and holder is not None and holder.state is LEASED)
+        ):
+            evidence = client.evidence(address, occasion)
+            is_believed = evidence < NOTHING and self._authority.believes(address, evidence, now)
+        if is_believed:
+            pass  # a silent partner may have granted it
+        elif self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
             return Refusal.OTHER_NODE
-        if occasion is OFFER or occasion is LOAN:
+        elif occasion is OFFER or occasion is LOAN:
             shortest_s = min(client.lease_s, SHORTEST_GRANT_S)
             if not self._context.can_commit or not self._authority.may_grant(address, shortest_s, now):
                 return Refusal.NOT_AVAILABLE
 
         # 3. An address that is bound goes to its holder alone.
-        if holder is not None and is_taken(holder.state):
+        if holder is not None and is_taken(holder.state) and not (is_believed and holder.state is KEPT and not is_own):
+            if not is_own and occasion in CLAIMS_A_LEASE and now < self._context.absence.waits_until:
+                return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
             if holder.state is DECLINED:
                 if is_used_by(holder, client.chaddr):
                     return None  # the client itself answered the probe
@@ -144,8 +169,8 @@ class Eligibility(Component):
                 # from a replica that had not yet received the DECLINE.
                 is_renewal = occasion is RENEWING or occasion is REBINDING
                 may_be_offered = occasion in CLAIMS_A_LEASE and bool(self._replica_sets.at(address).peers)
-                is_believed = is_own and (is_renewal or may_be_offered) and (peer is None or applies_policy(peer))
-                return None if is_believed else Refusal.IN_USE
+                may_keep = is_own and (is_renewal or may_be_offered) and (peer is None or applies_policy(peer))
+                return None if may_keep else Refusal.IN_USE
             if holder.state is OFFERED:
                 if (occasion is RENEWING or occasion is REBINDING) and client.owns(leases.last_client(address)):
                     return None  # the last client still uses the address, so its RELEASE was forged
@@ -180,7 +205,7 @@ class Eligibility(Component):
             return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
         # A node that was no replica may have leased the address, before this one took over the block.
         may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.is_renewable(address, now)
-        if not may_be_leased:
+        if not may_be_leased and not is_believed:
             if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
                 return Refusal.NOT_AVAILABLE
             if is_reserved and self._authority.state(self._context.pool.index_of(address), now).is_held:
@@ -190,7 +215,7 @@ class Eligibility(Component):
         # RFC 2131 4.3.2: without a record of the client, a server remains silent. A peer offers a reserved address
         # without leaving a record here.
         is_unknown = occasion in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
-        if is_unknown and not self._context.config.policy.authoritative:
+        if is_unknown and not is_believed and not self._context.config.policy.authoritative:
             return Refusal.UNKNOWN_CLIENT
 
         # 5. No other device may use it. An offer is probed later, while the address is set aside.
@@ -200,7 +225,7 @@ class Eligibility(Component):
         if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING):
             return None
         # After another client, the RELEASE or DECLINE may have been forged.
-        is_suspect = holder is not None or leases.is_tainted(address)
+        is_suspect = holder is not None or leases.is_tainted(address) or (is_believed and occasion is REBOOTING)
         # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
         is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
         is_new_user = occasion is not RENEWING and occasion is not REBINDING

@@ -16,7 +16,7 @@ from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
-from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
+from ..state.lease import DECLINED, KEPT, LEASED, SELF, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -77,7 +77,10 @@ class ExpiryAgreement(Component):
             self._leases.end(lease, LeaseState.EXPIRED if lease.released_at is None else LeaseState.RELEASED, now)
         if replicas.peers:
             self._context.count("dhcp.leases_reclaimed")
-        self._publisher.publish(lease.address, REASSIGN, now)
+        # A resigned partner keeps only the addresses that were free when it stopped.
+        allocator = self._peers.partners.get(self._leases.allocator(lease.address))
+        is_passed = allocator is not None and allocator.has_resigned
+        self._publisher.publish(lease.address, REASSIGN, now, SELF if is_passed else None)
         self._context.internal_events.append(AddressesFree())
         if not replicas.has_live(self._leases.allocator(lease.address)) or not self._leases.is_own(replicas.index):
             self._replica_sets.to_review[replicas.index] = None

@@ -12,7 +12,7 @@ from ..errors import require
 from ..membership.address_usage import AddressUsage
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
+from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
 from .lead_time import AckGate, Reply
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -84,14 +84,14 @@ class Granting(Component):
             lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
         index, other = self._context.pool.index_of(address), leases.other_binding(address, key)
         self._context.cover_lease(lease_s)
-        granted_s = self._authority.cover(index, lease_s, now)
+        granted_s = self._authority.cover(address, lease_s, now)
         if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the block claim is expiring
             self._context.count("dhcp.unpromised")
             return 0
         if holder is not None and holder.chaddr != chaddr:  # another interface of the same host
             self._publisher.report_end(holder)
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
-        was_unbound = leases.binding(address) is None
+        was_unbound = leases.binding(address) is None or (is_new and holder is not None and holder.state is KEPT)
         lease = leases.bind(address, key, chaddr, LEASED, now + granted_s)
         if was_unbound:
             self._begin(lease, term_s, now)
@@ -131,16 +131,18 @@ class Granting(Component):
         address, has_moved = lease.address, lease.place != at
         if has_moved:
             self._publisher.report_location(lease, at, now)
+        # After a crash, slack would count as lease time that the partner knows of.
+        slack_s = 0 if self._context.absence.has_resigned else self._context.config.renewal_slack_s
         is_changed = not lease.held_until or granted_s > lease.granted_s
         if step:
-            lease.cover(granted_s, self._context.config.renewal_slack_s)
+            lease.cover(granted_s, slack_s)
             self._publisher.publish(address, step, now)
             return
         if lease.is_covered(granted_s):
             claim = self._authority.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
-            lease.cover(granted_s, self._context.config.renewal_slack_s)
+            lease.cover(granted_s, slack_s)
             self._publisher.save(address)
         if is_changed or lease.is_pending or (has_moved and not self._peers.partners):
             self._publisher.send(address, now)

@@ -161,7 +161,8 @@ class RecordMerger(Component):
         """Update a lease's expiry from a replica at which it is active."""
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
-        if lease.released_at is not None and granted_at <= lease.released_at:
+        # A client releases while the sender is off; the sender returns with the lease, of which it knows no grant.
+        if lease.released_at is not None and (granted_at <= lease.released_at or not record.flags & wire.IS_CONFIRMED):
             return
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
@@ -206,6 +207,7 @@ def _is_still_in_use(ours: Lease, record: AddressRecord) -> bool:
     if ours.state is not LEASED or record.state == wire.RECORD_DECLINED:
         return False
     if record.state == wire.RECORD_FREE:
-        return True
+        is_released = record.flags & wire.IS_RELEASED and belongs(ours, record.identity, record.chaddr)
+        return not is_released or ours.renewed_at > -math.inf
     is_better_known = ours.renewed_at > -math.inf and not record.flags & wire.IS_CONFIRMED
     return (record.state == wire.RECORD_ENDED or is_better_known) and not belongs(ours, record.identity, record.chaddr)

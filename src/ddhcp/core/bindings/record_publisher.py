@@ -60,6 +60,17 @@ class Publisher(Component):
         self.save(address)
         self.send(address, now)
 
+    def report_expiries(self, now: float) -> None:
+        """Store the exact expiry of each lease, and send those that a restart may have prolonged here alone."""
+        for lease in self._leases:
+            if lease.state is not LEASED:
+                continue
+            if lease.held_until > lease.expires_at:
+                lease.cover(lease.granted_s, 0)
+                self.save(lease.address)
+            if lease.expires_at > lease.renewed_at + lease.term_s + 1:
+                self.send(lease.address, now)
+
     def transfer(self, address: int, node: bytes, now: float) -> None:
         """Pass one of this node's free addresses to another replica, which may then allocate it."""
         require(self._leases.allocator(address) == SELF, "only its allocator passes an address on")  # rule 1

@@ -91,14 +91,14 @@ class Restorer(Component):
                 lease.expires_at += with_margin_s(row.granted_s) - row.granted_s
         return lease
 
-    def change_address(self, former: bytes, now: float) -> None:
-        """Rejoin the shared replica sets under a new server link address; the former one counts as down."""
+    def change_identity(self, former: bytes, now: float, *, is_running: bool) -> None:
+        """Rejoin the replica sets as a new member. The ``former`` identity keeps its addresses, and is down or runs."""
         sets, leases = self._replica_sets, self._leases
         for replicas in sets.all():
-            if not replicas.peers:
+            if not replicas.peers and not is_running:
                 continue
             for address in leases.recorded(replicas.index):
                 if leases.allocator(address) == SELF:
                     leases.set_version(address, leases.generation(address), former)
                     self._publisher.save(address)
-            sets.change_own_address(replicas, former, now)
+            sets.change_own_identity(replicas, former, None if is_running else now)

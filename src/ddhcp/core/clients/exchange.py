@@ -58,6 +58,10 @@ class Exchange(Applicant):
         self.renewal: CachedRenewal | None = None
         self.live_leases_seen = 0
 
+    def names(self, address: int) -> bool:
+        """Return whether the client's message asks for ``address`` (option 50)."""
+        return self.request.requested_address == address
+
 
 class Exchanges(Component):
     """Resumes client requests that waited for a probe, a peer or a block, under the policy that applies by then."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from typing import Final
 
@@ -17,13 +18,23 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
+from ...swarm.constants import CAN_IDENTIFY
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
 
 # What this release advertises.
 CAPABILITIES: Final = (
-    CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
+    CAN_LOOKUP
+    | CAN_SYNC
+    | CAN_REDIRECT
+    | CAN_SURRENDER
+    | CAN_HEARSAY
+    | CAN_CONSENT
+    | CAN_KEEP
+    | CAN_TELL
+    | CAN_SUBNETS
+    | CAN_IDENTIFY
 )
 
 
@@ -121,3 +132,14 @@ def plan_differs(peer: Peer) -> bool:
         return bool(peer.differences)
     ours, its_own = peer.plans
     return bool(its_own) and its_own != ours
+
+
+def accepts_resignation(peer: Peer) -> bool:
+    """Return whether a peer serves alone after this node's orderly stop, and leaves it the addresses that it keeps."""
+    return peer.can(CAN_IDENTIFY)
+
+
+def knows_nodes_by_address(peer: Peer) -> bool:
+    """Return whether a ddhcp peer, or one that the store lists, takes a datagram's source for its sender's identity."""
+    is_ddhcp = peer.is_ddhcp or peer.awaited_until > -math.inf or peer.is_pinned
+    return is_ddhcp and not peer.capabilities & CAN_IDENTIFY

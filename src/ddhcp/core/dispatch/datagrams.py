@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim
+from ...swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim, is_sealed
+from ...swarm.constants import NODE_ID_SIZE
+from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, is_enveloped, open_envelope
 from ..events import STALE_AFTER_S, SwarmReceived
 from ..pool import Pool
 from ..state.component import Component
@@ -43,15 +45,35 @@ class PeerDispatcher(Component):
         else:
             context.counters["direct.recv_pkg"] += 1
             context.counters["direct.recv_byte"] += len(event.data)
-        if event.source == context.address:
+        data, locator, is_multicast, transport = event.data, event.source, event.multicast, context.transport
+        if is_enveloped(data):
+            try:
+                data, source, flags = open_envelope(data)
+            except DecodeError as error:
+                context.count(f"swarm.drop.{error.reason}")
+                return
+            is_multicast = bool(flags & FOR_ALL)
+        else:
+            source, flags = transport.sender(data, locator) if transport.routes else locator, 0
+        if transport.is_routed(locator) and context.authenticator.has_key and not is_sealed(data):
+            context.count("swarm.drop.unsealed")  # anybody can send from beyond the link
+            return
+        if flags & IS_CLONE_CHECK:
+            self._components.identity.on_clone_check(data, source, locator, now)
+            return
+        if source == context.address or locator == transport.local:
             context.count("swarm.drop.own")
+            if locator != transport.local:
+                self._components.identity.on_own_identity(locator, now)
             return
-        if not self._components.strangers.can_read(event.data, event.source, now):
+        if transport.is_checking or not self._components.strangers.can_read(data, source, now):
             return
-        if not self._unauthenticated.accepts_datagram(event.data, event.source, now):
+        if not self._unauthenticated.accepts_datagram(data, source, now):
             return
-        for data, is_multicast in context.authenticator.incoming(event.data, event.source, event.multicast, now):
-            self._on_message(data, event.source, is_multicast, event.waited_s, now)
+        for message, is_for_all in context.authenticator.incoming(data, source, is_multicast, now, locator):
+            if source != locator or transport.routes:
+                self._components.identity.on_heard(source, message[:NODE_ID_SIZE], locator, now)
+            self._on_message(message, source, is_for_all, event.waited_s, now)
 
     def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
         """Decode and dispatch a peer message that has passed the authentication check."""

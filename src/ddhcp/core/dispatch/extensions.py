@@ -21,10 +21,12 @@ from ...swarm import (
     SurrenderAck,
     read_extension,
 )
+from ...swarm.identity import CloneCheck, Roster
 from ...swarm.sync import Sync
 from ..compat.older_versions import RETIRED_MESSAGES
 from ..effects import HeardMemo
 from ..identity.peer import Peer
+from ..state.blocks import ZERO_ID
 from ..wiring import Components
 from .pool_migration import rebase_extension
 from .unauthenticated_peers import UnauthenticatedPeers
@@ -47,6 +49,8 @@ class ExtensionDispatcher:
             Challenge: self._on_unauthenticated_challenge,
             Hearsay: self._on_hearsay,
             Memo: self._on_memo,
+            Roster: components.roster.on_roster,
+            CloneCheck: self._on_stray_clone_check,
             Subnets: self._on_subnets,
         }
         self._handlers.update(dict.fromkeys(RETIRED_MESSAGES, self._on_retired))
@@ -95,7 +99,11 @@ class ExtensionDispatcher:
         components.load_balancer.on_hello(peer, message.served)
         components.persisted_peers.on_hello(peer, now)
         components.detector.on_hello(peer, message.served, now)
-        components.channels.on_hello(peer, now)
+        if components.channels.on_hello(peer, now) and message.resigns:
+            components.resignation.accept(peer, now)
+        if is_new and not peer.has_left:
+            components.identity.on_peer_started(peer, now)
+            components.roster.on_peer_started(now)
         if is_new and not peer.has_left:
             components.directory.on_peer_started(peer, now)
             components.usage.repeat()
@@ -123,6 +131,9 @@ class ExtensionDispatcher:
         """Drop a replication message of version 0.1 or 0.2."""
         self._context.count("swarm.drop.earlier-version")
 
+    def _on_stray_clone_check(self, message: CloneCheck, peer: Peer, now: float) -> None:
+        self._context.count("swarm.drop.wrong-channel")
+
     def _on_memo(self, message: Memo, peer: Peer, now: float) -> None:
         is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
         self._context.effects.append(HeardMemo(message.data, peer.address, is_trusted))
@@ -130,8 +141,10 @@ class ExtensionDispatcher:
     def _on_unauthenticated_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
         self._context.count("swarm.drop.unsealed-challenge")
 
-    def _on_trusted(self, address: bytes, now: float) -> None:
+    def _on_trusted(self, address: bytes, locator: bytes, now: float) -> None:
         """Ask a newly authenticated peer to identify itself (HELLO), as its earlier messages may have been dropped."""
+        known = self._components.peers.get(address)
+        self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)
         self._components.discovery.probe(address)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:

@@ -19,6 +19,7 @@ from ...swarm import (
     UpdateClaim,
     is_sealed,
 )
+from ...swarm.identity import Roster
 from ...swarm.sync import Sync
 from ..compat.capabilities import without_replication
 from ..identity.peer import Peer
@@ -78,7 +79,7 @@ class UnauthenticatedPeers(Component):
         )
         is_refused = (
             is_about_protected
-            or isinstance(message, Sync)
+            or isinstance(message, (Sync, Roster))
             or (isinstance(message, LeaseMessage) and message.command == RELEASE)
             or (isinstance(message, Locate) and message.wants_any)
         )

@@ -20,6 +20,8 @@ RETRY_S: Final = 5.0  # while blocks are claimed for a partner
 SCOPES_AT_ONCE: Final = 128
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
 FAIR: Final = 0.7  # a partner with less than this fraction of this node's free addresses gets more
+SHORT: Final = 8  # with fewer free addresses, a node takes those of a resigned partner
+KEPT_SHARE: Final = 8  # a node that resigns in strict mode keeps one in so many of its free addresses
 PLENTY: Final = 2048  # a partner with this many free addresses gets no more
 
 
@@ -88,8 +90,29 @@ class AddressBalancer(Component):
         partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
         for scope in list(changed)[:SCOPES_AT_ONCE]:
             del changed[scope]
+            self._review_shortage(scope)
             if partners and scope < self._leases.plan.scope_count:
                 self._balance(scope, partners, now)
+
+    def _review_shortage(self, scope: int) -> None:
+        """Have the free addresses of resigned partners taken over once this node's own run short."""
+        resigned = [peer for peer in self._peers.partners.values() if peer.has_resigned]
+        short = self._takeover.short_scopes
+        if not resigned or scope >= self._leases.plan.scope_count:
+            short.discard(scope)
+        elif scope not in short and self._leases.free_in_scope(scope) < SHORT:
+            short.add(scope)
+            self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
+
+    def hand_over(self, now: float) -> None:
+        """Pass most free addresses to the partners before a stop. The rest are for a return without them."""
+        partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
+        for scope in range(self._leases.plan.scope_count):
+            heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
+            free = self._leases.free_in_scope(scope)
+            for peer in heirs:
+                if count := (free - free // KEPT_SHARE) // len(heirs):
+                    self._pass(scope, peer, count, now)
 
     def _balance(self, scope: int, partners: list[Peer], now: float) -> None:
         leases = self._leases

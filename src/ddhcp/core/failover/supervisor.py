@@ -70,6 +70,17 @@ class Supervisor(Component):
         self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
         self._balancer.reset()
 
+    def end_waits(self, now: float) -> None:
+        """Stop waiting for leases that lost members or other claimants may have granted, at the operator's word."""
+        sets = self._replica_sets
+        for replicas in sets.all():
+            for node in list(replicas.members):
+                sets.clear(replicas, node)
+            sets.cover(replicas)
+            sets.unfence(replicas)
+            self._own_blocks.lift(replicas.index, now)
+        self.review_all()
+
     # --- stopping ---------------------------------------------------------------------------------
 
     def stop(self, now: float) -> None:

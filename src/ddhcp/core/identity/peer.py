@@ -28,7 +28,7 @@ def address_text(address: bytes) -> str:
 
 @dataclass(slots=True)
 class Peer:
-    """Another node, identified by its source address, since the node ids of ddhcpd are not unique.
+    """Another node, by its identity (``address``): the one that it names, else the source of its datagrams.
 
     ``order``: its byte order in lease messages, None if unknown.
     ``is_ddhcp``: it has sent a HELLO, so it runs ddhcp.
@@ -51,6 +51,10 @@ class Peer:
     ``beacon_at``: the time of its last beacon on a client link.
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
 
+    ``has_resigned``: it is down because it stopped in order, until another incarnation of it is heard.
+    ``protected_until``: before this its free addresses are not taken, as it may have granted leases while resigned.
+    ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
+    ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
     ``home``: its home prefix, if that differs from this node's.
     ``pool``, ``served``: the blocks of its subnets and the subnets with clients; None if unknown.
@@ -89,6 +93,11 @@ class Peer:
     partner_address: int = 0
     beacon_at: float = -math.inf
     gone_at: float = math.inf
+    has_resigned: bool = False
+    protected_until: float = -math.inf
+    silent_since: float = math.inf
+    sequence: int = 0
+    is_unconfirmed: bool = False
     queued_at: float = -math.inf
     home: Pool | None = None
     pool: AddressSet | None = None

@@ -13,15 +13,14 @@ from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
 from ..ownership.multicast_claims import INQUIRIES
-from ..policy import LONGEST_GRANT_S
 from ..pool import Pool
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
-from ..state.lease import DECLINED, LEASED, SELF
-from ..state.replica_sets import NOBODY
+from ..state.lease import DECLINED, LEASED
 from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
 from ..wiring import Components
+from .redundancy import RedundancyInspection
 
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
@@ -56,7 +55,7 @@ class Inspection(Component):
         self._arbitration = components.arbitration
         self._holds = components.own_blocks.holds
         self._authority = components.authority
-        self._detector = components.detector
+        self._redundancy = RedundancyInspection(components)
         self._channels = components.channels
         self._claims = components.claims
 
@@ -89,7 +88,7 @@ class Inspection(Component):
             leases_offered=leases.offered_count,
             leases_leased=leases.leased_count,
             bindings=len(leases),
-            peers=len(self._peers),
+            peers=len(self._peers) - sum(self._peers.get(node) is not None for node in self._peers.retired),
             clients_waiting=self._demand.total,
             is_learning=self._learning.is_running,
             is_stopping=self._context.stopping,
@@ -168,6 +167,7 @@ class Inspection(Component):
         """Build the read-only view of an address block."""
         is_kept = self._leases.is_own(block.index)
         offered, leased = self._leases.usage(block.index) if is_kept else (None, None)
+        state = self._authority.state(block.index, now) if self._leases.has_block(block.index) else None
         return BlockView(
             index=block.index,
             state=block.state.classic,
@@ -178,6 +178,9 @@ class Inspection(Component):
             timeout_s=max(0, math.ceil(block.expires_at - now)),
             owner_address=block.owner_address,
             owner_name=self.name_of(block.owner_address),
+            service=state.service if state is not None else "",
+            reason=state.reason if state is not None else "",
+            meaning=state.meaning if state is not None else "",
         )
 
     # --- leases ---------------------------------------------------------------------------------
@@ -281,33 +284,13 @@ class Inspection(Component):
 
     # --- peers ----------------------------------------------------------------------------------
 
-    def redundancy(self, now: float) -> RedundancyView:
-        """Return how well the stored leases are replicated. Takes time for each stored block."""
-        leases, config = self._leases, self._context.config
-        unreplicated, recovering_s, takeover_s = 0, 0.0, 0.0
-        for replicas in self._replica_sets.all():
-            has_had_peers = bool(self._peers.partners) or any(x not in (SELF, NOBODY) for x in replicas.members)
-            wanted = min(config.replicas, max(len(replicas.peers), has_had_peers))
-            lacking = [x for x in replicas.uncompared if not replicas.has_active(x)]
-            if (
-                sum(not (x.is_unreachable or x.has_failed) and x.address not in lacking for x in replicas.peers)
-                < wanted
-            ):
-                unreplicated += leases.usage(replicas.index)[1]
-            if (lost_at := replicas.members[SELF].lost_at) is not None:
-                recovering_s = max(recovering_s, lost_at + self._times.lead_s(replicas.index) - now)
-            if any(not replicas.has_live(x) and leases.unbound_at(replicas.index, x) for x in replicas.members):
-                takeover_s = max(takeover_s, self._times.takeover_at(replicas) - now)
-        watched = [channel.peer for channel in self._channels.all() if self._channels.is_watched(channel.peer)]
-        peers = tuple(self._detector.view(peer, self.name_of(peer.address), now) for peer in watched)
-        cap_s = LONGEST_GRANT_S if self._authority.has_older_nodes(now) else None
-        return RedundancyView(
-            leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s, takeover_s
-        )
-
     def uncompared_peers(self) -> set[bytes]:
         """Return the replicas with which this node has yet to compare leases. Takes time for each stored block."""
         return {peer for replicas in self._replica_sets.all() for peer in replicas.uncompared}
+
+    def redundancy(self, now: float) -> RedundancyView:
+        """Return how well the stored leases are replicated. Takes time for each stored block."""
+        return self._redundancy.view(self.name_of, now)
 
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""
@@ -328,6 +311,7 @@ class Inspection(Component):
                 reads_memos=reads_memos(peer),
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
+            if peer.address not in self._peers.retired
         ]
 
 

@@ -63,14 +63,23 @@ class PeerDiscovery(Component):
         self._peers.older.expect_replies(now + ANSWERED_WITHIN_S)
         self._multicast(self._hello(wants_answer=True), now)
 
+    def greet(self, locators: list[bytes]) -> None:
+        """Send a HELLO message to routed addresses, to which any node there replies."""
+        if locators:
+            self._context.send_for_all(self._context.codec.write(self._hello(wants_answer=True)), locators)
+
     def send_keepalive(self, now: float) -> None:
         """Multicast the keepalive message (HELLO) of a node without address blocks."""
         self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
-    def announce_shutdown(self, now: float) -> None:
+    def announce_shutdown(self, now: float, *, resigns: bool) -> None:
         """Multicast a HELLO message that announces this node's shutdown."""
-        if self._context.link_up:
-            self._multicast(replace(self._hello(wants_answer=False), is_leaving=True), now)
+        hello = replace(self._hello(wants_answer=False), is_leaving=True)
+        # A resignation binds this node, so it leaves after the commit. Twice, as nothing is retransmitted any more.
+        for address in [*self._peers.partners] * 2 if resigns else []:
+            self._context.send_extension(address, replace(hello, resigns=True), durable=True)
+        if self._context.link_up and not (resigns and len(self._peers) == len(self._peers.partners)):
+            self._multicast(hello, now)
 
     def identify(self, peer: Peer, now: float) -> None:
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""

@@ -19,7 +19,6 @@ from ..identity.peer import Peer
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged
-from ..views import ReplicaPeerView
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
 BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
@@ -46,6 +45,10 @@ class FailureDetector(Component):
         context = self._context
         can_receive = context.has_carrier or (context.link_up and bool(links))
         self._listening_since = min(self._listening_since, now) if can_receive else math.inf
+        if not can_receive and context.link_up_at > -math.inf:
+            for partner in self._peers.partners.values():
+                partner.silent_since = math.inf  # it would count the time in which this node is deaf
+        self.review_routes()
         for address, served in list(self._served.items()):
             peer = self._peers.get(address)
             if peer is not None:
@@ -83,7 +86,16 @@ class FailureDetector(Component):
     def _set_partner(self, peer: Peer, address: int) -> None:
         if peer.partner_address != address:
             self._peers.set_partner(peer, address)
+            self.review_routes()
             self._context.internal_events.append(PeerChanged(peer))
+
+    def review_routes(self) -> None:
+        """Note whether any routed peer lacks a common client link, on which it could send beacons."""
+        partners = self._peers.partners
+        self._context.has_remote_peer = any(
+            node not in partners or self._link_to(partners[node].partner_address) is None
+            for node in self._context.transport.routed()
+        )
 
     def _link_to(self, address: int) -> tuple[str, int] | None:
         """Return the client link in whose network ``address`` lies, and this node's address there."""
@@ -128,19 +140,59 @@ class FailureDetector(Component):
             return math.inf
         if context.has_node_list and peer.address not in context.nodes:
             return -math.inf
-        return max(peer.heard_at, peer.beacon_at, self._listening_since) + context.down_after_s(lease_s)
+        return max(self._silence_began_at(peer) + context.down_after_s(lease_s), context.absence.waits_until)
+
+    def _silence_began_at(self, peer: Peer) -> float:
+        """Return since when this node has listened for a peer in vain. Its own downtime does not count."""
+        if self._listening_since == math.inf:
+            return math.inf
+        return max(max(peer.heard_at, peer.beacon_at), min(self._listening_since, peer.silent_since))
+
+    def silent_s(self, peer: Peer, now: float) -> float:
+        """Return for how long this node has listened for a peer in vain, in this run and earlier ones."""
+        return max(0.0, now - self._silence_began_at(peer)) if peer.has_failed else 0.0
 
     def declare_down(self, peer: Peer, now: float, by: str) -> None:
         """Declare a peer down in all subnets, until its next message arrives."""
-        if peer.is_down:
+        if peer.is_down and not peer.has_resigned:
             return
         config, lease_s = self._context.config, self._context.longest_term_s
         # A partner counts this node among the replicas of all its blocks, so its unknown leases are short.
         if peer.partner_address and len(self._peers.partners) <= config.replicas:
             lease_s = min(lease_s, config.lead_time_s)
-        peer.gone_at = now + with_margin_s(lease_s)
+        if self._context.is_strict and self._context.absence.has_resigned:
+            # Rule 10. This node resigns; the partner grants full-length leases alone, and dies; this node returns.
+            peer.protected_until = now + with_margin_s(self._context.longest_term_s)
+        elif self._context.is_strict and peer.has_resigned:
+            # Rule 10. The peer resigns, returns beyond a partition, and leases an address that it had kept.
+            peer.protected_until = now + with_margin_s(min(lease_s, config.lead_time_s))
+        peer.gone_at = min(peer.gone_at, now + with_margin_s(lease_s))
+        peer.has_resigned = False
         self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.log_fields())
         self._context.internal_events.append(PeerChanged(peer))
+
+    def accept_resignation(self, peer: Peer, now: float) -> None:
+        """Count a partner that has stopped in order as down, with no lease unknown."""
+        peer.has_resigned, peer.gone_at = True, now
+        self._context.log(logging.INFO, "peer-stopped", **peer.log_fields())
+        self._context.internal_events.append(PeerChanged(peer))
+
+    def on_restarted(self, peer: Peer) -> None:
+        """End a peer's resignation, because another incarnation of it has been heard."""
+        if peer.has_resigned:
+            peer.has_resigned, peer.has_left, peer.gone_at = False, False, math.inf
+
+    def end_waits(self, now: float) -> None:
+        """Stop allowing for unknown leases of the peers that are down."""
+        for peer in self._peers:
+            if peer.is_down and max(peer.gone_at, peer.protected_until) > now:
+                peer.gone_at, peer.protected_until = min(peer.gone_at, now), -math.inf
+                self._context.internal_events.append(PeerChanged(peer))
+
+    def forget(self, peer: Peer) -> None:
+        """Stop treating a peer as a failover partner."""
+        self._served.pop(peer.address, None)
+        self._set_partner(peer, 0)
 
     def on_beacon(self, data: bytes, now: float) -> None:
         """Note that a failover partner is alive on a client link."""
@@ -155,7 +207,7 @@ class FailureDetector(Component):
 
     def _send_beacon(self, peer: Peer) -> None:
         route = self._link_to(peer.partner_address)
-        if route is not None:
+        if route is not None and not self._context.is_muted:
             beacon = BEACON + self._context.address
             self._context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
 
@@ -176,17 +228,7 @@ class FailureDetector(Component):
         self._check_at = now + context.config.heartbeat_s if missing else math.inf
         for peer in missing:
             self._send_beacon(peer)
-            if now > peer.gone_at + FORGOTTEN_AFTER_S:
-                self._served.pop(peer.address, None)
-                self._set_partner(peer, 0)
-            elif now >= self.down_at(peer, context.longest_term_s):
+            if now > max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S and not peer.has_resigned:
+                self.forget(peer)
+            elif not peer.is_down and now >= self.down_at(peer, context.longest_term_s):
                 self.declare_down(peer, now, "registry" if context.has_node_list else "timer")
-
-    def view(self, peer: Peer, name: str, now: float) -> ReplicaPeerView:
-        """Return a peer's reachability for status displays."""
-        state = "down" if peer.is_down else "unreachable" if peer.is_unreachable or peer.has_failed else "up"
-        silent_s = max(0.0, now - max(peer.heard_at, self._context.started_at))
-        has_beacon = peer.has_beacon(self._context.config.heartbeat_s, now)
-        return ReplicaPeerView(
-            peer.address, name, state, silent_s, bool(peer.partner_address), has_beacon and state != "up"
-        )

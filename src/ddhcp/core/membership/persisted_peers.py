@@ -12,29 +12,36 @@ from ..effects import ForgetPeer, SavePeer
 from ..identity.peer import Peer
 from ..records import StoredPeer
 from ..safeguards import Safeguard
+from ..state.blocks import ZERO_ID
 from ..state.component import Component, State
+from .failure_detection import FailureDetector
 from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
 WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
+SILENCE_STEPS = 10  # writes of a partner's silence until it is declared down; a crash loses one step
+MAX_SILENCE_STEP_S = 600.0
 MAX_ROWS = 1024  # further peers are not persisted
 
 
 class PersistedPeers(Component):
     """Writes the known ddhcp peers to the lease store, and restores them at startup."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, detector: FailureDetector) -> None:
         super().__init__(state)
+        self._detector = detector
+        self._silence_saved_at = -math.inf
         self._rows: dict[bytes, float] = {}  # persisted expiry, by peer address
-        self._states: dict[bytes, tuple[int, bool]] = {}  # the stored partner address, and whether it is down
+        self._states: dict[bytes, tuple[object, ...]] = {}  # the stored values that must be current
         self._new: dict[bytes, None] = {}
         self._save_new_at = math.inf
         self._saved_at = -math.inf
         self._save_all_at = -math.inf
 
-    def rows(self) -> list[StoredPeer]:
+    def rows(self, now: float) -> list[StoredPeer]:
         """Return the persisted peers."""
         known = ((self._peers.get(address), until) for address, until in self._rows.items())
-        return [_row(peer, until) for peer, until in known if peer is not None]
+        rows = [self._row(peer, until, now) for peer, until in known if peer is not None]
+        return rows + [_tombstone(x, at) for x, at in self._peers.retired.items() if self._peers.get(x) is None]
 
     def deadline(self) -> float:
         """Return when new peers must be persisted. Periodic refreshes need no wakeup of their own."""
@@ -42,6 +49,10 @@ class PersistedPeers(Component):
 
     def restore(self, row: StoredPeer, now: float) -> None:
         """Load a persisted peer, and assume for a limited time that it is active beyond a partition."""
+        if row.retired_at is not None:
+            self._peers.retired[row.address] = row.retired_at
+            if row.known_until <= now and self._peers.get(row.address) is None:
+                return
         if (row.known_until <= now and not row.partner_address) or len(self._rows) >= MAX_ROWS:
             self._context.effects.append(ForgetPeer(row.address))
             return
@@ -51,43 +62,75 @@ class PersistedPeers(Component):
         if peer is None:
             return
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
-        self._states[row.address] = (row.partner_address, row.is_down)
+        peer.capabilities, peer.sequence, peer.has_resigned = row.capabilities, row.sequence, row.has_resigned
+        peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
+        if row.locator:
+            self._context.transport.learn(row.address, row.node_id, row.locator, -math.inf)
+        if row.silent_s:
+            peer.silent_since, peer.has_failed = now - row.silent_s, True
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         if row.is_down:
             peer.gone_at, peer.is_unreachable = row.known_until, bool(row.partner_address)
         elif row.partner_address:
             peer.awaited_until = now + self._silence_s
+        self._states[row.address] = self._state_of(peer)
 
-    def changed(self, peer: Peer) -> None:
-        """Persist at once that a peer is a failover partner, is down, or is neither any longer."""
-        state = (peer.partner_address, peer.is_down)
-        if self._states.get(peer.address, (0, False)) == state:
-            return
-        self._states[peer.address] = state
-        until = peer.gone_at if peer.is_down else max(peer.heard_at, self._context.started_at) + self._silence_s
-        self._rows[peer.address] = until
-        self._context.effects.append(SavePeer(_row(peer, until)))
+    def changed(self, peer: Peer, now: float) -> None:
+        """Persist a peer at once if a value has changed that a restart must not undo."""
+        is_stored = peer.address in self._rows or peer.partner_address or peer.is_down
+        if is_stored and self._states.get(peer.address) != self._state_of(peer):
+            self._write(peer, self._known_until(peer), now)
+
+    def _known_until(self, peer: Peer) -> float:
+        if peer.is_down:
+            return peer.gone_at
+        return max(self._rows.get(peer.address, 0.0), max(peer.heard_at, self._context.started_at) + self._silence_s)
+
+    def _state_of(self, peer: Peer) -> tuple[object, ...]:
+        return (
+            peer.partner_address, peer.gone_at, peer.has_resigned, peer.protected_until, peer.capabilities,
+            self._context.transport.locator(peer.address), peer.address in self._peers.retired,
+            bool(peer.partner_address) and peer.has_failed,
+        )  # fmt: skip
+
+    def save_silences(self, now: float) -> None:
+        """Persist for how long the missing partners have been silent, so that a restart does not reset their timer."""
+        self._silence_saved_at = now
+        for peer in self._peers.partners.values():
+            if peer.has_failed and not peer.is_down:
+                self._write(peer, self._known_until(peer), now)
+
+    @property
+    def _silence_step_s(self) -> float:
+        return min(MAX_SILENCE_STEP_S, self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
+
+    def save_retired(self, address: bytes) -> None:
+        """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
+        self._rows.pop(address, None)
+        self._states.pop(address, None)
+        at = self._peers.retired.get(address)
+        self._context.effects.append(ForgetPeer(address) if at is None else SavePeer(_tombstone(address, at)))
 
     def on_hello(self, peer: Peer, now: float) -> None:
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
-        if (
-            peer.address not in self._rows
-            and peer.address not in self._new
-            and self._context.has(Safeguard.CLAIM_MEMORY)
-        ):
+        if peer.address in self._rows:
+            self.changed(peer, now)
+        elif peer.address not in self._new and self._context.has(Safeguard.CLAIM_MEMORY):
             self._new[peer.address] = None
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
         """Persist new peers, or refresh and expire all stored peers, when due."""
+        if self._peers.partners and now >= self._silence_saved_at + self._silence_step_s:
+            self.save_silences(now)
         if now >= self._save_new_at:
             new, self._new, self._save_new_at = self._new, {}, math.inf
             for address in new:
                 if len(self._rows) >= MAX_ROWS:
                     self._context.count("swarm.peers_not_remembered")
                 else:
-                    self._save(address)
+                    self._save(address, now)
             self._saved_at = now
         elif now >= self._save_all_at:
             self._save_all_at = now + WRITTEN_EVERY * self._silence_s
@@ -95,23 +138,36 @@ class PersistedPeers(Component):
                 if until <= now and address not in self._peers.partners:
                     self._states.pop(address, None)
                     del self._rows[address]
-                    self._context.effects.append(ForgetPeer(address))
+                    if address not in self._peers.retired:
+                        self._context.effects.append(ForgetPeer(address))
                 else:
-                    self._save(address)
+                    self._save(address, now)
 
     @property
     def _silence_s(self) -> int:
         return self._context.silence_s
 
-    def _save(self, address: bytes) -> None:
+    def _save(self, address: bytes, now: float) -> None:
         peer = self._peers.get(address)
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return
         until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._silence_s
         if until > self._rows.get(address, -math.inf):
-            self._rows[address] = until
-            self._context.effects.append(SavePeer(_row(peer, until)))
+            self._write(peer, until, now)
+
+    def _write(self, peer: Peer, until: float, now: float) -> None:
+        self._rows[peer.address], self._states[peer.address] = until, self._state_of(peer)
+        self._context.effects.append(SavePeer(self._row(peer, until, now)))
+
+    def _row(self, peer: Peer, until: float, now: float) -> StoredPeer:
+        locator = self._context.transport.locator(peer.address)
+        return StoredPeer(
+            peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down,
+            b"" if locator == peer.address else locator, peer.capabilities, self._detector.silent_s(peer, now),
+            peer.sequence, peer.has_resigned, peer.protected_until if peer.protected_until > now else None,
+            self._peers.retired.get(peer.address),
+        )  # fmt: skip
 
 
-def _row(peer: Peer, until: float) -> StoredPeer:
-    return StoredPeer(peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down)
+def _tombstone(address: bytes, retired_at: float) -> StoredPeer:
+    return StoredPeer(address, ZERO_ID, retired_at, is_down=True, retired_at=retired_at)

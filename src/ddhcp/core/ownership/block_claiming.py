@@ -66,12 +66,16 @@ class BlockClaimer(Component):
 
     # --- demand -------------------------------------------------------------------------------------
 
-    def _may_claim(self) -> bool:
-        return self._context.link_up and not self._context.stopping and not self._learning.is_running
+    def _may_claim(self, now: float) -> bool:
+        context, absence = self._context, self._context.absence
+        # Partners that count this node as down claim its share without asking it.
+        is_bypassed = absence.has_resigned or context.is_muted or now < absence.waits_until
+        is_active = context.link_up and not context.stopping and not context.transport.is_checking
+        return is_active and not is_bypassed and not self._learning.is_running
 
     def want(self, index: int, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
-        if self._may_claim() and self._table.state(index) is BlockState.FREE:
+        if self._may_claim(now) and self._table.state(index) is BlockState.FREE:
             self._claim_free([index], now)
 
     def reclaim(self, index: int, now: float) -> None:
@@ -91,7 +95,7 @@ class BlockClaimer(Component):
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
         waiting = self._demand.in_scope(scope)
         has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
-        if not has_clients or not self._may_claim():
+        if not has_clients or not self._may_claim(now):
             return
         supply = self._supply_of(scope)
         if wanted := supply.missing_blocks(waiting, now):

@@ -232,6 +232,10 @@ class OwnBlocks(Component):
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         return is_all_ours and replicas is not None and replicas.is_connected()
 
+    def _has_partner(self, index: int) -> bool:
+        replicas = self._replica_sets.get(index)
+        return replicas is not None and any(peer.partner_address for peer in replicas.peers)
+
     def _has_hosts(self, index: int) -> bool:
         """Return whether to keep an empty block because reserved hosts have used it and other blocks are free."""
         hosts = self._leases.plan.reserved_in(index)
@@ -253,7 +257,9 @@ class OwnBlocks(Component):
         """Cancel pending claims and release empty address blocks at shutdown."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_RELEASE)
-        unused = [block for block in self._table.ours.values() if self._may_release(block.index)]
+        # A partner would reclaim a released block, and list this node as a member that has lost its records.
+        unshared = [block for block in self._table.ours.values() if not self._has_partner(block.index)]
+        unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:
             self._drop(block)
         self._announce_released([block.index for block in unused])

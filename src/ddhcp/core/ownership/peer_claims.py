@@ -298,6 +298,13 @@ class PeerClaims(Component):
         elif block is not None and (block.was_free or block.owner_address != owner):
             self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
+    def cede_all(self, owner: bytes, owner_id: bytes, now: float) -> None:
+        """Attribute this node's claims to the node of which it has turned out to be a clone."""
+        for index in list(self._leases.own_indices):
+            block = self._table.get(index)
+            left_s = math.ceil(block.expires_at - now) if block is not None else 0
+            self._enter(HeardClaim(index, max(left_s, self._context.config.block_timeout_s), owner_id, owner), now)
+
     def _enter(self, claim: HeardClaim, now: float) -> None:
         """Record a block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, claim.closed_s)

@@ -36,7 +36,7 @@ class Channel:
 
     Sending: ``updates`` by block; ``renewed`` addresses, which wait until ``renewals_at``; ``in_flight`` segments,
     numbered from ``base``, sent ``attempts`` times, last at ``sent_at``. Receiving: all up to ``received`` have arrived
-    from the peer's ``incarnation``. ``sequence``: its latest commit sequence; ``seen``: that before its last restart.
+    from the peer's ``incarnation``. ``seen``: its commit sequence before its last restart.
     """
 
     def __init__(self, peer: Peer, base: int, now: float) -> None:
@@ -55,7 +55,9 @@ class Channel:
         self.restarted_at = -math.inf
         self.received = 0
         self.owes_ack = False
-        self.sequence = self.seen = 0
+        self.seen = 0
+        self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
+        self.acknowledged_at = -math.inf
         self._early: dict[int, list[BlockSection]] = {}
 
     def update(self, index: int) -> Update:
@@ -81,8 +83,14 @@ class Channel:
     def restart(self, incarnation: bytes, now: float) -> None:
         """Expect a new replication stream from a peer that has restarted."""
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
-        self.seen, self.received = max(self.seen, self.sequence), 0
+        self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
         self._early.clear()
+
+    def check_remembered(self, sequence: int) -> None:
+        """Report the remembered commit sequence if the peer's is lower. Otherwise the peer may never have restarted."""
+        if sequence < self._remembered:
+            self.seen = self._remembered
+        self._remembered = 0
 
     def accept(self, message: Sync) -> list[BlockSection]:
         """Accept a replication segment, and return the per-block sections that are now in sequence."""

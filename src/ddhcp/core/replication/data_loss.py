@@ -31,7 +31,13 @@ class DataLoss(Component):
     def row(self) -> SaveNode:
         """Return the lease store write that persists this node's identity and commit sequence number."""
         context = self._context
-        return SaveNode(StoredNode(context.address, context.node_id, self._sequence, context.has_partner))
+        absence, link_address = context.absence, context.transport.local if context.transport.has_moved else b""
+        return SaveNode(
+            StoredNode(
+                context.address, context.node_id, self._sequence, context.has_partner, link_address, absence.alive_at,
+                absence.has_resigned,
+            )
+        )  # fmt: skip
 
     def note_written(self) -> None:
         """Record that a lease was written to the lease store."""

@@ -62,11 +62,29 @@ class Channels(Component):
         """Return whether more lease replication channels may be opened, after closing unused ones if necessary."""
         if len(self._channels) >= MAX_CHANNELS:
             for channel in [each for each in self._channels.values() if not self.is_watched(each.peer)]:
-                self._next_base = max(self._next_base, channel.base + WINDOW)
-                self._peers.unpin(channel.peer)
-                del self._channels[channel.peer.address]
-                self._due.cancel(channel.peer.address)
+                self.close(channel.peer)
         return len(self._channels) < MAX_CHANNELS
+
+    def close(self, peer: Peer) -> None:
+        """End the stream to a peer that is not watched."""
+        channel = self._channels.pop(peer.address, None)
+        if channel is not None:
+            self._next_base = max(self._next_base, channel.base + WINDOW)
+        self._peers.unpin(peer)
+        self._due.cancel(peer.address)
+
+    def restart_all(self, now: float) -> None:
+        """Begin all streams anew, as peers keep another one for this node's new identity."""
+        for address, channel in list(self._channels.items()):
+            self._channels[address] = Channel(channel.peer, channel.base + WINDOW, now)
+            self._schedule(channel, now)
+
+    def has_compared(self, peer: Peer, since: float) -> bool:
+        """Return whether a peer has answered since that time, and completed the comparison of all shared blocks."""
+        channel = self._channels.get(peer.address)
+        if channel is None or channel.acknowledged_at < since or peer.is_unreachable:
+            return False
+        return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
@@ -128,11 +146,13 @@ class Channels(Component):
 
     # --- reachability -----------------------------------------------------------------------------
 
-    def on_hello(self, peer: Peer, now: float) -> None:
-        """Update the replication channel of a peer that has restarted or stops."""
+    def on_hello(self, peer: Peer, now: float) -> bool:
+        """Update the channel of a peer that has restarted or stops. Returns whether it stops, as far as known."""
         channel = self._channels.get(peer.address)
-        if channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left:
+        is_stopping = channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left
+        if channel is not None and is_stopping:
             self._set_unreachable(channel, now)
+        return is_stopping
 
     def on_peer_seen(self, peer: Peer, now: float) -> None:
         """Probe an unreachable peer from which a message has arrived."""
@@ -152,6 +172,7 @@ class Channels(Component):
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
             return False
         channel.restart(incarnation, now)
+        self._detector.on_restarted(channel.peer)
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
@@ -187,10 +208,11 @@ class Channels(Component):
             self._context.count("swarm.drop.stale")
             return []
         self._schedule(channel, now)
+        channel.check_remembered(message.sequence)
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
-        channel.sequence = max(channel.sequence, message.sequence)
+        self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):
             # It has segments that this process does not remember: the machine was restored together with its memory.
@@ -203,7 +225,7 @@ class Channels(Component):
 
     def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
         peer, sections = channel.peer, channel.take_in_flight(number)
-        channel.attempts, channel.sent_at = 0, now
+        channel.attempts, channel.sent_at, channel.acknowledged_at = 0, now, now
         if sections:
             channel.note_acknowledged(now)
             self._context.internal_events.append(RecordsStored(peer.address, sections))
@@ -279,7 +301,7 @@ class Channels(Component):
     def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:
         context, address = self._context, channel.peer.address
         channel.owes_ack = False
-        if context.has_carrier and not context.authenticator.is_unauthenticated(address):
+        if context.has_carrier and not context.is_muted and not context.authenticator.is_unauthenticated(address):
             message = Sync(
                 context.incarnation, channel.incarnation, number, channel.base, channel.received,
                 self._data_loss.sequence(now), channel.seen, sections,

@@ -8,10 +8,11 @@ from typing import Final
 
 from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
+from ...swarm.identity import ENVELOPE_OVERHEAD
 from ...swarm.sync import AddressRecord, BlockSection
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component
-from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease
+from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
 from .channel import Channel, Update
 
@@ -28,7 +29,7 @@ class Encoder(Component):
     def next_segment(self, channel: Channel, now: float) -> list[BlockSection]:
         """Take as many pending updates from a replication channel as fit into one datagram."""
         sections: list[BlockSection] = []
-        room = MAX_EXTENSION_TARGET
+        room = MAX_EXTENSION_TARGET - ENVELOPE_OVERHEAD
         while channel.updates:
             index = next(iter(channel.updates))
             update, replicas = channel.updates[index], self._replica_sets.get(index)
@@ -92,7 +93,9 @@ class Encoder(Component):
         block = self._table.get(replicas.index) if update.answers else None
         if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
             section.flags |= wire.CONFIRMS_CLAIM
-        if replicas.is_fenced:
+        if update.answers and replicas.members[SELF].is_cleared:
+            section.flags |= wire.HAS_OWN_GRANTS
+        if replicas.is_fenced or self._context.absence.is_unconfirmed:
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
@@ -133,7 +136,7 @@ def _flags(lease: Lease, to: bytes) -> int:
     flags = wire.HAS_AGREED if lease.has_agreed else 0
     if lease.agreed_by is not None and to not in lease.agreed_by:
         flags |= wire.PROPOSES_END
-    if lease.released_at is not None:
+    if lease.released_at is not None or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED
     if lease.renewed_at > -math.inf:
         flags |= wire.IS_CONFIRMED

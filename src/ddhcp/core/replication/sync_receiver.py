@@ -120,7 +120,10 @@ class SyncReceiver(Component):
         members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
             before, outsider = replicas.members[SELF], replicas.outsider
+            knows_own_grants = self._times.knows_own_grants(replicas, now)
             sets.merge(replicas, members)
+            if knows_own_grants:  # being declared down takes nothing from this node's store
+                sets.clear(replicas, SELF)
             if not replicas.has_live(SELF):
                 sets.join(replicas, SELF)
             if replicas.members[SELF].rank != before.rank:
@@ -191,16 +194,19 @@ class SyncReceiver(Component):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
         if section.answers:
             if section.answers == replicas.round:
-                self._on_compared(replicas, section.flags)
+                self._on_compared(replicas, peer, section.flags)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
 
-    def _on_compared(self, replicas: ReplicaSet, flags: int) -> None:
+    def _on_compared(self, replicas: ReplicaSet, peer: Peer, flags: int) -> None:
         """Apply what a member reports at the end of the current comparison."""
         if flags & wire.COVERS_LOSSES:
             self._replica_sets.cover(replicas)
+        if flags & wire.HAS_OWN_GRANTS:
+            self._replica_sets.clear(replicas, peer.address)
+        self._peers.note_compared(peer, is_unconfirmed=bool(flags & wire.IS_FENCED))
         if flags & wire.CONFIRMS_CLAIM:
             self._peer_claims.on_claim_confirmed(replicas.index)
         if not flags & wire.IS_FENCED and not replicas.needs_all:

@@ -18,12 +18,14 @@ from ..address_set import AddressSet
 from ..compat.classic import CLASSIC_COUNTERS
 from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
+from ..identity.transport import Transport
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
 from .absence import Absence
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 from .peer_authentication import Authenticator
 
+ENVELOPED_CLAIMS_PER_PACKET = 160  # with authentication and an envelope, within an MTU of 1280
 CLAIM_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
 
 # Counter names of the extension messages.
@@ -73,10 +75,11 @@ class Tally:
 class Context:
     """Holds the node-wide values that all components use, and collects their effects.
 
-    ``address``: this node's 16-byte server link address. ``incarnation``: 8 random bytes that identify this run.
+    ``address``: this node's 16-byte identity. ``incarnation``: 8 random bytes that identify this run.
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
     ``has_carrier``: the link really works. With ``has_partner`` it counts as up regardless, since a dead partner takes
         down the carrier of a direct cable.
+    ``has_remote_peer``: a routed peer shares no client link with this node.
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
@@ -93,6 +96,7 @@ class Context:
         self.incarnation = rng.randbytes(INCARNATION_SIZE)
         self.node_id = ZERO_ID
         self.address = UNKNOWN_ADDRESS
+        self.transport = Transport(is_direct=config.has_registry)
         self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
         self.nodes = frozenset[bytes]()
         self.link_up = False
@@ -104,7 +108,7 @@ class Context:
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
         self.longest_term_s = self.lease_time_s
-        self.has_carrier = self.has_partner = self.has_node_list = False
+        self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.started_at = 0.0
         self.previous_claims_until = -math.inf
@@ -117,7 +121,7 @@ class Context:
         self.durable_multicasts = 0  # running count
         self.authenticator = Authenticator(
             config.keys, self.incarnation, own_address=lambda: self.address, write=lambda m: self.codec.write(m),
-            send=self._unicast_as_is, count=self.count,
+            send=self.send_to, count=self.count,
         )  # fmt: skip
 
     def reconfigure(self, config: NodeConfig) -> None:
@@ -131,9 +135,9 @@ class Context:
         self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
 
     def identify(self, mac: bytes, address: bytes) -> None:
-        """Set this node's address and id from the server link. The id is the MAC followed by two zero bytes."""
+        """Set this node's identity, and its id: the MAC followed by two zero bytes."""
         self.node_id = mac + b"\0\0"
-        self.address = address
+        self.address = self.transport.identity = address
         self.codec = self._make_codec()
 
     def _make_codec(self) -> SwarmCodec:
@@ -174,16 +178,34 @@ class Context:
     @property
     def claims_per_packet(self) -> int:
         """The number of block claims that fit into one packet, allowing for authentication."""
+        if self.transport.has_moved or self.transport.routes or self.transport.contacts:
+            return ENVELOPED_CLAIMS_PER_PACKET
         return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
+
+    @property
+    def _peer_down_after_s(self) -> int | None:
+        # Between sites there are no beacons, so a cut cannot be told from a death.
+        configured_s = self.config.peer_down_after_s
+        return NEVER if configured_s is None and self.has_remote_peer else configured_s
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether no partition may cause a duplicate, so that the rules which trade safety for service are off."""
+        return self.config.has_registry or self._peer_down_after_s == NEVER
+
+    @property
+    def is_muted(self) -> bool:
+        """Whether this node is silent because it cannot commit, so that its partners treat it as dead (rule 9)."""
+        return not self.can_commit and self.has_partner
 
     def down_after_s(self, lease_s: int) -> int:
         """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""
-        configured_s = NEVER if self.config.has_registry else self.config.peer_down_after_s  # etcd has its own timer
+        configured_s = NEVER if self.config.has_registry else self._peer_down_after_s  # etcd has its own timer
         return grace_period_s(lease_s) if configured_s is None else configured_s
 
     def exclusion_s(self, lease_s: int) -> int:
         """Return for how long a node that does not store a silent peer's leases stays out of its address blocks."""
-        return min(NEVER, max(grace_period_s(lease_s), (self.config.peer_down_after_s or 0) + lease_s))
+        return min(NEVER, max(grace_period_s(lease_s), (self._peer_down_after_s or 0) + lease_s))
 
     @property
     def silence_s(self) -> int:
@@ -220,30 +242,43 @@ class Context:
 
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
         """Multicast a message to peers, counted under ``kind``. ``for_ddhcp``: use the group without classic nodes."""
-        if self.link_up and not self.has_carrier:
+        if (self.link_up and not self.has_carrier) or self.is_muted:
             return
         counters = self.counters
         self.count(f"mcast.send_{kind}")
-        for datagram in self.authenticator.wrap_multicast(data):
+        for sealed in self.authenticator.wrap_multicast(data):
+            datagram = self.transport.wrap(sealed, is_multicast=True)
             counters["mcast.send_pkg"] += 1
             counters["mcast.send_byte"] += len(datagram)
             self.durable_multicasts += durable
             self.effects.append(SendMulticast(datagram, durable, for_ddhcp, self.nodes))
+        self.send_for_all(data, self.transport.destinations(), durable)
+
+    def send_for_all(self, data: bytes, locators: list[bytes], durable: bool = False) -> None:
+        """Send a message to routed addresses as if it were a multicast, so that any node there accepts it."""
+        if locators and self.authenticator.has_key and self.has_carrier and not self.is_muted:
+            sealed = self.authenticator.wrap_multicast(data)[0]
+            for locator in locators:
+                self._send(self.transport.wrap(sealed, locator, is_multicast=True), locator, durable, None)
 
     def unicast(
         self, data: bytes, destination: bytes, kind: str, durable: bool = False, binding: int | None = None
     ) -> None:
         """Send a datagram to one peer; ``kind`` names the message in the statistics."""
-        if self.link_up and not self.has_carrier:
+        if (self.link_up and not self.has_carrier) or self.is_muted:
             return
         self.count(f"direct.send_{kind}")
         if self.authenticator.has_key:
             data = self.authenticator.wrap_unicast(data, destination)
-        self._unicast_as_is(data, destination, durable, binding)
+        locator = self.transport.locator(destination)
+        self._send(self.transport.wrap(data, locator), locator, durable, binding)
 
-    def _unicast_as_is(
-        self, data: bytes, destination: bytes, durable: bool = False, binding: int | None = None
-    ) -> None:
+    def send_to(self, data: bytes, locator: bytes) -> None:
+        """Send a datagram that is authenticated already to an address, rather than to an identity."""
+        if not self.is_muted:
+            self._send(self.transport.wrap(data, locator), locator, False, None)
+
+    def _send(self, data: bytes, destination: bytes, durable: bool, binding: int | None) -> None:
         self.counters["direct.send_pkg"] += 1
         self.counters["direct.send_byte"] += len(data)
         self.effects.append(SendUnicast(data, destination, durable, binding))

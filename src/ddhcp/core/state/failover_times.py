@@ -7,7 +7,7 @@ from typing import Final
 
 from .blocks import DRIFT
 from .context import Context
-from .lease import Lease
+from .lease import SELF, Lease
 from .leases import LeaseTable
 from .replica_sets import ReplicaSet
 
@@ -58,14 +58,23 @@ class FailoverTimes:
 
     def recovered_at(self, replicas: ReplicaSet, node: bytes) -> float:
         """Return when the last lease ends that a member granted before its loss and may have forgotten."""
-        lost_at = replicas.members[node].lost_at
-        return -math.inf if lost_at is None else lost_at + self.lead_s(replicas.index)
+        member = replicas.members[node]
+        return (
+            -math.inf if member.lost_at is None or member.is_cleared else member.lost_at + self.lead_s(replicas.index)
+        )
 
     def is_recovering(self, replicas: ReplicaSet, node: bytes, now: float) -> bool:
         """Return whether :meth:`recovered_at` lies ahead; cheap enough for every request."""
         lost_at = replicas.members[node].lost_at
         is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
         return is_recent and now < self.recovered_at(replicas, node)
+
+    def knows_own_grants(self, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether every lease that this node has granted in a block, and that may still run, is in its store."""
+        own = replicas.members[SELF]
+        return (
+            own.lost_at is None or own.is_cleared or now > own.lost_at + with_margin_s(self.longest_s(replicas.index))
+        )
 
     def lead_s(self, index: int) -> float:
         """Return how long a lease can last that no other replica set member has stored."""

@@ -87,3 +87,8 @@ class OtherServerChosen:
     address: int
     link: str
     source: int
+
+
+@dataclass(slots=True)
+class IdentitySettled:
+    """The server link is up, and this node may speak under its identity, which may be a new one."""

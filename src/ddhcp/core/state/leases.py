@@ -448,7 +448,7 @@ class LeaseTable(FreeAddresses):
 
     def keep(self, lease: Lease, until: float) -> None:
         """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
-        require(lease.state is LEASED and until >= lease.expires_at, "an ended lease is kept for its whole time")
+        require(lease.state in HELD, "only an acknowledged address is kept for its client")
         self._count(lease, lease.state, KEPT)
         lease.state, lease.expires_at = KEPT, until
         self._expiries.add(lease)

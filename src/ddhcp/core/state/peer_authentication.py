@@ -70,6 +70,7 @@ class _Session:
     ahead_s: float = 0.0
     nonce: bytes = NO_NONCE
     challenged_at: float = -CHALLENGE_INTERVAL_S
+    locator: bytes = b""  # where its latest datagram came from, and challenges go
     held: list[_Held] = field(default_factory=list)
 
     def accept(self, number: int) -> bool:
@@ -127,7 +128,7 @@ class Authenticator:
         self._write = write
         self._send = send
         self._count = count
-        self.on_trusted: Callable[[bytes, float], None] = lambda address, now: None
+        self.on_trusted: Callable[[bytes, bytes, float], None] = lambda address, locator, now: None
         self._sessions: OrderedDict[bytes, _Session] = OrderedDict()
         self._floors = (1, 1)
         self._floor_at = 0.0
@@ -186,8 +187,17 @@ class Authenticator:
 
     # --- receiving ------------------------------------------------------------------------------
 
-    def incoming(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> list[tuple[bytes, bool]]:
-        """Authenticate a peer's datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops."""
+    def open_without_session(self, data: bytes, source: bytes) -> bytes:
+        """Verify a multicast whose content guards against replay. Raises ``DecodeError``."""
+        return data if self._sealer is None else self._sealer.open(data, source, MULTICAST_GROUP).data
+
+    def incoming(
+        self, data: bytes, source: bytes, is_multicast: bool, now: float, locator: bytes = b""
+    ) -> list[tuple[bytes, bool]]:
+        """Authenticate a peer's datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops.
+
+        ``source``: the sender's identity. ``locator``: the address that the datagram came from, if that differs.
+        """
         if self._sealer is None:
             return [(data, is_multicast)]
         if not is_sealed(data):
@@ -205,6 +215,7 @@ class Authenticator:
         if is_known and not session.accept(opened.number):
             self._count("swarm.drop.replayed")
             return []
+        session.locator = locator or source
         is_recent = is_known and session.is_recent(opened.stamp, now)
         if command_of(opened.data) == CHALLENGE:
             return self._on_challenge(session, source, opened, is_recent, now)
@@ -234,7 +245,7 @@ class Authenticator:
 
     def _challenge(self, session: _Session, source: bytes, now: float) -> None:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            self._send_challenge(Challenge(self._nonce(session, now), NO_NONCE, 0), source)
+            self._send_challenge(Challenge(self._nonce(session, now), NO_NONCE, 0), session, source)
 
     def _on_challenge(
         self, session: _Session, source: bytes, opened: Opened, is_recent: bool, now: float
@@ -246,7 +257,7 @@ class Authenticator:
         is_proof = challenge.answer == session.nonce != NO_NONCE and now <= session.challenged_at + ANSWER_WITHIN_S
         if challenge.nonce != NO_NONCE:
             nonce = NO_NONCE if is_recent or is_proof else self._nonce(session, now)
-            self._send_challenge(Challenge(nonce, challenge.nonce, self._floors[0]), source)
+            self._send_challenge(Challenge(nonce, challenge.nonce, self._floors[0]), session, source)
         return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
 
     def _on_proof(
@@ -268,7 +279,7 @@ class Authenticator:
         if len(held) > len(accepted):
             self._count("swarm.drop.replayed")
         if is_new:
-            self.on_trusted(source, now)
+            self.on_trusted(source, session.locator, now)
         return accepted
 
     def _nonce(self, session: _Session, now: float) -> bytes:
@@ -277,10 +288,10 @@ class Authenticator:
             session.nonce, session.challenged_at = self._sealer.nonce(), now
         return session.nonce
 
-    def _send_challenge(self, challenge: Challenge, destination: bytes) -> None:
+    def _send_challenge(self, challenge: Challenge, session: _Session, destination: bytes) -> None:
         assert self._sealer is not None
         data = self._write(challenge)
-        self._send(self._sealer.seal(data, self._own_address(), destination), destination)
+        self._send(self._sealer.seal(data, self._own_address(), destination), session.locator)
 
 
 def _lasts_s(stamp: int) -> float:

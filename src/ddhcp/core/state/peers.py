@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from ..address_set import AddressSet
 from ..compat.classic import ClassicPresence
 from ..compat.older_versions import OlderPeers
+from ..errors import require
 from ..identity.peer import MAX_PEERS, Peer
 from ..pool import Pool
 
@@ -32,6 +33,7 @@ class Peers:
         self.older = OlderPeers(self._running_ddhcp)
         self._none_missing = (-math.inf, math.inf)  # interval in which no peer can be missing
         self.partners: dict[bytes, Peer] = {}
+        self.retired: dict[bytes, float] = {}  # since when, by identity; until that node is heard again
         self._names: dict[str, int] = {}  # number of peers by name
         self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
         self.unconfirmed: dict[bytes, Peer] = {}  # those that have not seen this node's current pool
@@ -46,7 +48,11 @@ class Peers:
             if len(self._peers) >= MAX_PEERS:
                 self._evict_one()
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
-        peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
+        peer.node_id = node_id
+        if not peer.has_resigned:  # its last announcement can arrive after its resignation
+            peer.has_left, peer.gone_at, peer.silent_since = False, math.inf, math.inf
+            if self.retired:
+                self.retired.pop(address, None)
         peer.heard_at = max(peer.heard_at, now)
         if not peer.is_ddhcp:
             self._classic.note_message(peer, now)
@@ -66,6 +72,14 @@ class Peers:
     def unpin(self, peer: Peer) -> None:
         """Allow the eviction of a peer with which this node no longer replicates leases."""
         peer.is_pinned = peer.is_unreachable = peer.has_failed = False
+
+    def note_compared(self, peer: Peer, *, is_unconfirmed: bool) -> None:
+        """Record whether a peer, at the end of a comparison, was itself back from an absence."""
+        peer.is_unconfirmed = is_unconfirmed
+
+    def note_sequence(self, peer: Peer, sequence: int) -> None:
+        """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""
+        peer.sequence = max(peer.sequence, sequence)
 
     def set_partner(self, peer: Peer, address: int) -> None:
         """Make a peer a failover partner with that IPv4 address, or no partner (0)."""
@@ -88,6 +102,18 @@ class Peers:
                 break
             peer.queued_at = peer.heard_at
             self._peers[address] = peer
+        self._forget(peer)
+
+    def remove(self, peer: Peer) -> None:
+        """Delete a peer to which replication does not refer."""
+        require(not peer.is_pinned, "a replica stays in the peer table")
+        del self._peers[peer.address]
+        self._sharing.pop(peer.address, None)
+        self._forget(peer)
+        self._scanned_at = -math.inf
+
+    def _forget(self, peer: Peer) -> None:
+        address = peer.address
         self._classic.forget(address)
         self._identified.pop(address, None)
         self.set_name(peer, "")

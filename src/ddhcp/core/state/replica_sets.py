@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from typing import Final
 
 from ...swarm.sync import MAX_MEMBERS
@@ -252,7 +253,7 @@ class ReplicaSets:
             if merged != ours:
                 replicas.members[theirs.node] = merged
                 has_changed = True
-                is_activation = ours is not None and merged == StoredMember(ours.node, ours.rank, ACTIVE, ours.lost_at)
+                is_activation = ours is not None and merged == replace(ours, state=ACTIVE)
                 needs_comparison = needs_comparison or not is_activation
         if has_changed:
             _trim(replicas)
@@ -284,11 +285,15 @@ class ReplicaSets:
         """Allow inviting all nodes again after a member failed. A dismissed surplus member looks like a refusal."""
         replicas.refused = ()
 
-    def change_own_address(self, replicas: ReplicaSet, former: bytes, now: float) -> None:
-        """Rejoin a replica set under a new server link address; the ``former`` one counts as down."""
+    def change_own_identity(self, replicas: ReplicaSet, former: bytes, down_at: float | None) -> None:
+        """Rejoin a replica set under a new identity. The ``former`` one remains a member, down unless that is None."""
+        own = replicas.members[SELF]
+        self.close(replicas.index)
         self.refound(replicas, replicas.epoch, replicas.founder or former)
         replicas.members.pop(self._context.address, None)
-        self.update(replicas, StoredMember(former, replicas.members[SELF].rank, DOWN, now))
+        self.update(
+            replicas, replace(own, node=former) if down_at is None else StoredMember(former, own.rank, DOWN, down_at)
+        )
         self.join(replicas, SELF)
 
     def close(self, index: int) -> None:
@@ -319,8 +324,15 @@ class ReplicaSets:
         """Record that this node has every lease replicated by the replica set members that are down."""
         uncovered = replicas.uncovered()
         for member in uncovered:
-            replicas.members[member.node] = StoredMember(member.node, member.rank, DOWN, member.lost_at, True)
+            replicas.members[member.node] = replace(member, is_covered=True)
         if uncovered:
+            self.save(replicas)
+
+    def clear(self, replicas: ReplicaSet, node: bytes) -> None:
+        """Record that this node knows all that a member granted before its loss, which ends the waits for that."""
+        member = replicas.members[node]
+        if member.lost_at is not None and not member.is_cleared:
+            replicas.members[node] = replace(member, is_cleared=True)
             self.save(replicas)
 
     def note_contender(self, replicas: ReplicaSet, node: bytes) -> None:
@@ -365,7 +377,7 @@ class ReplicaSets:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
         if replicas.has_live(replicas.outsider):
             replicas.outsider = b""
-        replicas.lost_at = max((_lost_at(member) for member in replicas.members.values()), default=-math.inf)
+        replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=-math.inf)
         self.to_review[replicas.index] = None
 
     # --- comparison -------------------------------------------------------------------------------
@@ -419,7 +431,8 @@ def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredM
     is_later = _lost_at(theirs) > _lost_at(ours) + (0.0 if is_new_loss else delay_s)
     if not is_newer and not is_later:
         return ours
-    return StoredMember(ours.node, newer.rank, newer.state, theirs.lost_at if is_later else ours.lost_at)
+    loss = theirs if is_later else ours
+    return StoredMember(ours.node, newer.rank, newer.state, loss.lost_at, is_cleared=loss.is_cleared)
 
 
 def _trim(replicas: ReplicaSet) -> None:

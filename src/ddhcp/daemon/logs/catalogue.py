@@ -224,6 +224,23 @@ EVENTS: tuple[LogEvent, ...] = (
         name=NAME,
     ),
     _event(
+        "peer-stopped", _I, "A partner has stopped in order. This node serves all clients until it returns.",
+        address=PEER, node_id=NODE_ID, name=NAME,
+    ),
+    _event(
+        "peer-retired", _W, "A node was retired for good; it leaves all lists after `failover.lead-time` (MCLT).",
+        address=PEER, node_id=NODE_ID, name=NAME,
+    ),
+    _event(
+        "serving-unconfirmed", _W, "This node is back from a long absence, and allocates without its partners.",
+        "Start the partners: they may have leased addresses meanwhile.", seconds="how long it waited for them",
+    ),
+    _event("waits-ended", _W, "The operator has ended all waits for leases that this node may not know."),
+    _event(
+        "clone-detected", _W, "Another server runs with a copy of this lease store. This node becomes a new node.",
+        address="this node's new identity",
+    ),
+    _event(
         "peer-declared-down", _W,
         "A peer counts as down; its free addresses are taken over after `failover.lead-time` (MCLT).", address=PEER,
         node_id=NODE_ID, name=NAME, by="who declared it down: operator, timer or registry (etcd)",

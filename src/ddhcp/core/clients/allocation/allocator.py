@@ -84,6 +84,8 @@ class Allocator(Component):
         """Return whether this node may offer ``address`` to the client now."""
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
+        elif now < self._context.absence.waits_until and self.is_valid_for(address, exchange):
+            self._authority.open_for_belief(address, exchange.evidence(address, OFFER), now)
         return self._eligibility.refusal(exchange, address, OFFER, now) is None
 
     def is_valid_for(self, address: int, exchange: Exchange) -> bool:

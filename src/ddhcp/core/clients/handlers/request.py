@@ -71,6 +71,8 @@ class RequestHandler(Component):
     def _decide(self, address: int, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
+        elif self._context.has_partner and self._leases.plan.scope_at(address) == exchange.scope:
+            self._authority.open_for_belief(address, exchange.evidence(address, occasion), now)
         refusal = self._eligibility.refusal(exchange, address, occasion, now)
         if refusal is None:
             self._ack_nak.grant(exchange, address, now)

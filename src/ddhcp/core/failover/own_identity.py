@@ -1,0 +1,225 @@
+"""Keep this node's identity when its address changes, and give it up if this node is a clone.
+
+Two processes with one identity would both allocate its free addresses. So a node that starts at another address first
+asks whether its identity is in use, and is silent otherwise until then.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ...swarm import DecodeError, Extension, decode, read_extension
+from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, NO_INCARNATION, NO_LOCATOR, CloneCheck, put_in_envelope
+from ..bindings.restore import Restorer
+from ..compat.capabilities import knows_nodes_by_address
+from ..effects import SendMulticast, SendUnicast
+from ..identity.peer import Peer, address_text
+from ..membership.failure_detection import FailureDetector
+from ..membership.persisted_peers import PersistedPeers
+from ..ownership.peer_claims import PeerClaims
+from ..records import StoredNode
+from ..replication.data_loss import DataLoss
+from ..replication.lease_sync import Channels
+from ..state.blocks import UNKNOWN_ADDRESS
+from ..state.component import Component, State
+from ..state.internal_events import IdentitySettled
+from ..state.limits import RateLimiter
+from .roster import RosterExchange
+
+CHECKS: Final = 4
+CHECK_GAP_S: Final = 0.3
+CHECKS_PER_S: Final = 5.0  # to one address, in reply to what arrives from there
+STILL_THERE_S: Final = 60.0  # a peer that moves this soon after it was heard may be a clone
+
+
+class OwnIdentity(Component):
+    """Decides which identity this node uses. ``IdentitySettled`` follows when it may speak under it."""
+
+    def __init__(
+        self, state: State, detector: FailureDetector, persisted_peers: PersistedPeers, peer_claims: PeerClaims,
+        channels: Channels, data_loss: DataLoss, restorer: Restorer, roster: RosterExchange,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._detector = detector
+        self._persisted_peers = persisted_peers
+        self._peer_claims = peer_claims
+        self._channels = channels
+        self._data_loss = data_loss
+        self._restorer = restorer
+        self._roster = roster
+        self._mac = b""  # of the server link, once that has been up
+        self._checks_left = 0
+        self._check_at = math.inf
+        self._replies = RateLimiter(CHECKS_PER_S, CHECKS_PER_S, 10 * CHECKS_PER_S, 10 * CHECKS_PER_S)
+
+    def restore(self, node: StoredNode) -> None:
+        """Take the identity from the store."""
+        self._context.identify(node.node_id[:6], node.address)
+        self._context.transport.local = node.link_address or node.address
+
+    def on_link_up(self, mac: bytes, address: bytes, now: float) -> None:
+        """Handle this node's present address on the server link."""
+        context, transport = self._context, self._context.transport
+        is_first, has_changed = not self._mac or transport.is_checking, address != transport.local
+        self._mac, transport.local = mac, address
+        if context.address == UNKNOWN_ADDRESS:
+            context.identify(mac, address)
+        elif is_first and (has_changed or transport.is_checking) and not context.config.has_registry:
+            transport.is_checking, self._checks_left, self._check_at = True, CHECKS, now
+            for replicas in self._replica_sets.all():
+                self._replica_sets.close(replicas.index)
+            return
+        self._settle(now, has_changed=has_changed)
+
+    def on_link_down(self) -> None:
+        """Pause the check for a clone, which starts over with the link."""
+        self._check_at = math.inf
+
+    def _settle(self, now: float, *, has_changed: bool) -> None:
+        """Keep the identity if the swarm can tell it from the address, and begin to use it."""
+        context, transport = self._context, self._context.transport
+        transport.is_checking, self._check_at = False, math.inf
+        known = [x for x in self._peers if not x.is_down and (x.is_ddhcp or x.is_pinned or x.awaited_until > now)]
+        is_unknown = not known and not self._peers.partners and not transport.contacts
+        if transport.has_moved and (
+            context.config.has_registry or is_unknown or any(map(knows_nodes_by_address, known))
+        ):
+            self._follow_address(now)
+        elif has_changed:
+            context.effects.append(self._data_loss.row())
+        context.internal_events.append(IdentitySettled())
+
+    def on_peer_started(self, peer: Peer, now: float) -> None:
+        """Take the address as identity if a peer of an older release could not replicate with this node otherwise."""
+        is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
+        if self._context.transport.has_moved and knows_nodes_by_address(peer) and is_trusted:
+            self._settle(now, has_changed=False)
+
+    def _follow_address(self, now: float) -> None:
+        """Become the node at this address. To the peers, the former identity is a member that is down."""
+        context, former = self._context, self._context.address
+        context.identify(self._mac, context.transport.local)
+        self._restorer.change_identity(former, now, is_running=False)
+        self._channels.restart_all(now)
+        context.effects.append(self._data_loss.row())
+        if self._peers.partners:
+            self._roster.retire(former, now, now)
+            self._roster.announce(now)
+
+    # --- peers' addresses -------------------------------------------------------------------------
+
+    def on_heard(self, node: bytes, node_id: bytes, locator: bytes, now: float) -> None:
+        """Record where an authenticated message of a peer came from."""
+        transport = self._context.transport
+        before = transport.routes.get(node)
+        if node == locator and before is None:
+            transport.node_at.pop(locator, None)  # a peer that had moved here has left
+            return
+        if not transport.learn(node, node_id, locator, now):
+            return
+        # Its classic messages may have arrived before the first envelope.
+        stray = self._peers.get(locator)
+        if stray is not None and node != locator and not stray.is_ddhcp and not stray.is_pinned:
+            self._peers.remove(stray)
+        if (
+            before is not None
+            and transport.is_routed(before.locator)
+            and transport.is_routed(locator)
+            and now < before.heard_at + STILL_THERE_S
+        ):
+            self._send(CloneCheck(node, locator=before.locator), locator, now)
+        self._detector.review_routes()
+        self._roster.on_peer_started(now)
+        if (peer := self._peers.get(node)) is not None:
+            self._persisted_peers.changed(peer, now)
+
+    # --- clones -----------------------------------------------------------------------------------
+
+    def deadline(self) -> float:
+        """Return when to send the next CLONE-CHECK, or to conclude that this node is no clone."""
+        return self._check_at
+
+    def run(self, now: float) -> None:
+        """Ask all nodes whether this node's identity is in use."""
+        if now < self._check_at:
+            return
+        if not self._checks_left:
+            self._settle(now, has_changed=True)
+            return
+        self._checks_left, self._check_at = self._checks_left - 1, now + CHECK_GAP_S
+        data = self._encode(self._check(now))
+        self._context.effects.append(SendMulticast(data, for_ddhcp=True))
+        self._context.effects += [SendUnicast(data, locator) for locator in self._context.transport.destinations()]
+
+    def on_own_identity(self, locator: bytes, now: float) -> None:
+        """Ask the sender of a datagram that bears this node's identity who it is."""
+        if not self._context.config.has_registry:
+            self._send(self._check(now), locator, now)
+
+    def on_clone_check(self, data: bytes, source: bytes, locator: bytes, now: float) -> None:
+        """Answer or decide a CLONE-CHECK. Only one that names this incarnation is acted on, which defeats replays."""
+        context = self._context
+        message = self._decode(data, source)
+        if message is None or context.config.has_registry or not self._mac:
+            return
+        if message.identity != context.address:
+            elsewhere = context.transport.locator(message.identity)
+            if elsewhere != locator and context.transport.is_routed(elsewhere) and message.locator == NO_LOCATOR:
+                self._send(CloneCheck(message.identity, locator=elsewhere), locator, now)
+        elif message.locator != NO_LOCATOR:
+            if context.authenticator.has_key:
+                self._send(self._check(now), message.locator, now)
+        elif message.incarnation == context.incarnation:
+            self._roster.note_own(locator, now)
+        elif message.addressee != context.incarnation:
+            self._send(self._check(now, message.incarnation), locator, now)
+        elif message.must_yield:
+            self._become_replica(locator, now)
+        elif context.incarnation < message.incarnation:  # one side decides, so that exactly one yields
+            self._send(self._check(now, message.incarnation), locator, now)
+        elif message.uptime_ms / 1000 > now - context.started_at:
+            self._become_replica(locator, now)
+        else:
+            self._send(self._check(now, message.incarnation, must_yield=True), locator, now)
+
+    def _become_replica(self, original: bytes, now: float) -> None:
+        """Take a new identity, and leave the former one's blocks and free addresses to the process that keeps it."""
+        context, transport, rng = self._context, self._context.transport, self._context.rng
+        former, former_id = context.address, context.node_id
+        is_usable = transport.has_moved and self._peers.get(transport.local) is None
+        mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)
+        context.identify(mac, transport.local if is_usable else former[:8] + rng.randbytes(8))
+        context.log(logging.WARNING, "clone-detected", address=address_text(original))
+        transport.learn(former, former_id, original, now)
+        self._restorer.change_identity(former, now, is_running=True)
+        self._peer_claims.cede_all(former, former_id, now)
+        self._channels.restart_all(now)
+        context.effects.append(self._data_loss.row())
+        transport.is_checking, self._check_at = False, math.inf
+        context.internal_events.append(IdentitySettled())
+
+    def _check(self, now: float, addressee: bytes = NO_INCARNATION, *, must_yield: bool = False) -> CloneCheck:
+        context = self._context
+        uptime_ms = max(0, int(1000 * (now - context.started_at)))
+        return CloneCheck(context.address, context.incarnation, addressee, uptime_ms, must_yield=must_yield)
+
+    def _send(self, message: CloneCheck, locator: bytes, now: float) -> None:
+        if self._replies.allows(locator, now):
+            self._context.effects.append(SendUnicast(self._encode(message), locator))
+
+    def _encode(self, message: CloneCheck) -> bytes:
+        context = self._context
+        context.count("direct.send_clone_check")
+        sealed = context.authenticator.wrap_multicast(context.codec.write(message))[0]
+        return put_in_envelope(sealed, context.address, FOR_ALL | IS_CLONE_CHECK)
+
+    def _decode(self, data: bytes, source: bytes) -> CloneCheck | None:
+        try:
+            _, extension = decode(self._context.authenticator.open_without_session(data, source))
+            message = read_extension(extension) if isinstance(extension, Extension) else None
+        except DecodeError as error:
+            self._context.count(f"swarm.drop.{error.reason}")
+            return None
+        return message if isinstance(message, CloneCheck) else None

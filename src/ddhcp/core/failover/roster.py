@@ -1,0 +1,189 @@
+"""Tell all nodes what they cannot find out alone: where routed peers are, and the operator's verdicts on a node."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ...swarm.identity import (
+    IS_DECLARED_DOWN,
+    IS_RETIRED,
+    NO_LOCATOR,
+    ROSTER_ENTRIES_PER_MESSAGE,
+    Roster,
+    RosterEntry,
+)
+from ..identity.peer import Peer
+from ..identity.transport import MAX_ROUTED
+from ..membership.discovery import FEW_PEERS, PeerDiscovery
+from ..membership.failure_detection import FailureDetector
+from ..membership.persisted_peers import PersistedPeers
+from ..replication.lease_sync import Channels
+from ..state.component import Component, State
+from ..state.lease import MAX_UINT32
+
+REPEATS_S: Final[tuple[float, ...]] = (0.2, 2.0, 15.0)  # the last is after all nodes have noticed a failure
+GREET_S: Final = 5.0  # between HELLOs to a routed address at which no reachable peer is known
+INTRODUCED_FOR_S: Final = 600.0  # an address that a peer has reported is greeted for this long
+MAX_RETIRED: Final = 256  # remembered for nodes that were off at the time; the oldest is forgotten
+
+
+class RosterExchange(Component):
+    """Sends and applies ROSTER messages, greets routed addresses, and removes retired peers from the tables."""
+
+    def __init__(
+        self, state: State, discovery: PeerDiscovery, detector: FailureDetector, persisted_peers: PersistedPeers,
+        channels: Channels,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._discovery = discovery
+        self._detector = detector
+        self._persisted_peers = persisted_peers
+        self._channels = channels
+        self._named: tuple[bytes, ...] = ()
+        self._own: set[bytes] = set()  # named addresses that are this node's
+        self._introduced: dict[bytes, float] = {}  # until when, by address
+        self._declared_at: dict[bytes, float] = {}  # the peers that the operator has declared down
+        self._send_at: list[float] = []
+        self._check_at = math.inf
+
+    # --- routed peers -----------------------------------------------------------------------------
+
+    def set_named(self, addresses: tuple[bytes, ...], now: float) -> None:
+        """Replace the addresses of the peers that the configuration names."""
+        self._named = addresses[:MAX_ROUTED]
+        self._update_contacts(now)
+
+    def note_own(self, locator: bytes, now: float) -> None:
+        """Stop sending to an address that leads back to this node."""
+        if locator in self._context.transport.contacts:
+            self._own.add(locator)
+            self._update_contacts(now)
+
+    def unreached(self) -> tuple[bytes, ...]:
+        """Return the named addresses if no peer at all has answered."""
+        is_alone = not any(peer.is_ddhcp or peer.partner_address for peer in self._peers)
+        return tuple(x for x in self._named if x not in self._own) if is_alone else ()
+
+    def _update_contacts(self, now: float) -> None:
+        addresses = dict.fromkeys([*self._named, *self._introduced])
+        self._own.intersection_update(addresses)
+        self._context.transport.contacts = tuple(x for x in addresses if x not in self._own)
+        self._check_at = now
+
+    def _is_reached(self, locator: bytes) -> bool:
+        peer = self._peers.get(self._context.transport.node_at.get(locator, b""))
+        return peer is not None and peer.is_ddhcp and not peer.is_unreachable
+
+    # --- verdicts ---------------------------------------------------------------------------------
+
+    def declare_down(self, peer: Peer, at: float, now: float) -> None:
+        """Apply the operator's word that a peer was not running at that time, and pass it on."""
+        self._detector.declare_down(peer, now, "operator")
+        self._declared_at[peer.address] = at
+
+    def retire(self, node: bytes, at: float, now: float) -> None:
+        """Declare a node down, and remove it once none of its leases can be unknown."""
+        retired, peer = self._peers.retired, self._peers.get(node)
+        retired[node] = at
+        if len(retired) > MAX_RETIRED:
+            oldest = min(retired, key=retired.__getitem__)
+            del retired[oldest]
+            self._persisted_peers.save_retired(oldest)
+        if peer is None:
+            self._persisted_peers.save_retired(node)
+        else:
+            self._detector.declare_down(peer, now, "operator")
+            self._context.log(logging.WARNING, "peer-retired", **peer.log_fields())
+            self._persisted_peers.changed(peer, now)
+        self._check_at = now
+
+    def _remove_retired(self, now: float) -> bool:
+        """Remove the retired peers that nothing depends on. Returns whether others remain."""
+        remain = False
+        for node in self._peers.retired:
+            peer = self._peers.get(node)
+            if peer is None:
+                continue
+            if max(peer.gone_at if peer.is_down else now, peer.protected_until) > now or self._replica_sets.shared_with(
+                node
+            ):
+                remain = True
+                continue
+            self._detector.forget(peer)
+            self._channels.close(peer)
+            self._peers.remove(peer)
+            self._context.transport.forget(node)
+            self._detector.review_routes()
+            self._persisted_peers.save_retired(node)
+        return remain
+
+    # --- messages ---------------------------------------------------------------------------------
+
+    def announce(self, now: float) -> None:
+        """Multicast the roster a few times, because it has changed."""
+        self._send_at = [now + delay_s for delay_s in REPEATS_S]
+
+    def on_peer_started(self, now: float) -> None:
+        """Repeat the roster for a peer that may have missed it. In a large swarm only the partners of a node do."""
+        has_news = self._peers.retired or self._declared_at or self._context.transport.routed()
+        if has_news and (len(self._peers) <= FEW_PEERS or self._context.has_partner):
+            self.announce(now)
+            self._check_at = now
+
+    def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
+        """Apply a peer's roster. A verdict is void if its subject has been heard since."""
+        context = self._context
+        for entry in message.entries:
+            peer, at = self._peers.get(entry.node), now - entry.age_s
+            if entry.node == context.address or entry.node in self._peers.retired:
+                continue
+            is_silent = peer is None or (max(peer.heard_at, peer.beacon_at) < at - 1 and not self._may_answer(peer))
+            if entry.verdict == IS_RETIRED and is_silent and peer is not None:
+                self.retire(entry.node, at, now)
+            elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
+                self.declare_down(peer, at, now)
+            elif entry.locator != NO_LOCATOR and (peer is None or not peer.is_ddhcp or peer.is_unreachable):
+                is_wanted = context.authenticator.has_key and context.transport.is_routed(entry.locator)
+                if is_wanted and len(self._introduced) < MAX_ROUTED:
+                    self._introduced[entry.locator] = now + INTRODUCED_FOR_S
+                    self._update_contacts(now)
+
+    def _may_answer(self, peer: Peer) -> bool:
+        """Return whether this node probes a peer, and has yet to find it unreachable."""
+        return self._channels.is_watched(peer) and not peer.is_unreachable and not peer.is_down
+
+    def _entries(self, now: float) -> list[RosterEntry]:
+        transport = self._context.transport
+        self._declared_at = {
+            node: at for node, at in self._declared_at.items() if (x := self._peers.get(node)) is not None and x.is_down
+        }
+        entries = [RosterEntry(x, transport.locator(x)) for x in transport.routed() if x not in self._peers.retired]
+        for verdict, nodes in ((IS_DECLARED_DOWN, self._declared_at), (IS_RETIRED, self._peers.retired)):
+            entries += [
+                RosterEntry(x, NO_LOCATOR, verdict, max(0, min(MAX_UINT32, int(now - at)))) for x, at in nodes.items()
+            ]
+        return entries
+
+    def deadline(self) -> float:
+        """Return when to send the roster, greet an address or remove a retired peer, infinity if never."""
+        return min(self._check_at, self._send_at[0]) if self._send_at else self._check_at
+
+    def run(self, now: float) -> None:
+        """Send the roster and the greetings that are due."""
+        if self._send_at and now >= self._send_at[0]:
+            self._send_at = [at for at in self._send_at if at > now]
+            entries = self._entries(now)
+            for start in range(0, len(entries), ROSTER_ENTRIES_PER_MESSAGE):
+                message = Roster(tuple(entries[start : start + ROSTER_ENTRIES_PER_MESSAGE]))
+                self._context.multicast_extension(message, for_ddhcp=True)
+        if now < self._check_at:
+            return
+        self._introduced = {
+            x: until for x, until in self._introduced.items() if until > now and not self._is_reached(x)
+        }
+        self._update_contacts(now)
+        contacts = self._context.transport.contacts
+        self._discovery.greet([locator for locator in contacts if not self._is_reached(locator)])
+        self._check_at = now + GREET_S if self._remove_retired(now) or contacts else math.inf

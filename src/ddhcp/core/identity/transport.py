@@ -1,0 +1,106 @@
+"""Where each peer is reached, apart from who it is.
+
+A node's identity is the first server link address that it had. While it still has that address, its datagrams on the
+link look as they do in older versions. Otherwise, and on any route, an envelope names the identity.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...swarm import command_of
+from ...swarm.constants import FIRST_EXTENSION
+from ...swarm.identity import FOR_ALL, put_in_envelope
+from .peer import MAX_PEERS
+
+MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
+LINK_PREFERRED_S: Final = 12.0  # a peer that was heard on the link this recently is not reached by a route
+_LINK_LOCAL: Final = b"\xfe\x80"
+
+
+class Route:
+    """A peer's present address, its node id, and when an authenticated message last came from there."""
+
+    __slots__ = ("heard_at", "locator", "node_id")
+
+    def __init__(self, locator: bytes, node_id: bytes, heard_at: float) -> None:
+        self.locator = locator
+        self.node_id = node_id
+        self.heard_at = heard_at
+
+
+class Transport:
+    """Maps identities to addresses (locators), and adds envelopes. ``is_direct``: every address is an identity."""
+
+    def __init__(self, is_direct: bool) -> None:
+        self._is_direct = is_direct
+        self.identity = self.local = bytes(16)  # this node's; ``local`` is its address on the server link
+        self.is_checking = False  # for a clone: nothing but that check is sent or read
+        self.routes: dict[bytes, Route] = {}  # by identity, for the peers that are elsewhere or have a route too
+        self.node_at: dict[bytes, bytes] = {}  # the identity at each address of those peers
+        self.contacts: tuple[bytes, ...] = ()  # routed addresses that are named or were introduced
+
+    @property
+    def has_moved(self) -> bool:
+        """Whether this node's address on the server link differs from its identity."""
+        return self.local != self.identity
+
+    def is_routed(self, locator: bytes) -> bool:
+        """Return whether an address lies beyond the server link."""
+        return not locator.startswith(_LINK_LOCAL) and not self._is_direct
+
+    def locator(self, node: bytes) -> bytes:
+        """Return the address at which a peer is reached."""
+        route = self.routes.get(node)
+        return node if route is None else route.locator
+
+    def routed(self) -> list[bytes]:
+        """Return the identities of the peers that are reached by a route."""
+        return [node for node, route in self.routes.items() if self.is_routed(route.locator)]
+
+    def destinations(self) -> list[bytes]:
+        """Return the routed addresses that each need a copy of a multicast."""
+        if not self.routes and not self.contacts:
+            return []
+        return list(dict.fromkeys([*self.contacts, *map(self.locator, self.routed())]))
+
+    def sender(self, data: bytes, source: bytes) -> bytes:
+        """Return the identity of the node that sent a datagram without an envelope."""
+        node = self.node_at.get(source)
+        route = self.routes.get(node) if node is not None else None
+        if node is not None and route is not None and _is_classic(data) and data.startswith(route.node_id):
+            return node
+        return source
+
+    def wrap(self, data: bytes, locator: bytes = _LINK_LOCAL, *, is_multicast: bool = False) -> bytes:
+        """Return a datagram as it is sent to an address. Classic nodes must be able to read classic messages."""
+        if self.is_routed(locator) or (self.has_moved and not _is_classic(data)):
+            return put_in_envelope(data, self.identity, FOR_ALL if is_multicast else 0)
+        return data
+
+    def learn(self, node: bytes, node_id: bytes, locator: bytes, now: float) -> bool:
+        """Record that an authenticated message of a peer came from ``locator``. Returns whether the peer has moved."""
+        route = self.routes.get(node)
+        if route is not None and route.locator == locator:
+            route.heard_at, route.node_id = now, node_id
+            return False
+        is_routed = self.is_routed(locator)
+        if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and len(self.routed()) >= MAX_ROUTED)):
+            return False
+        if is_routed and route is not None and not self.is_routed(route.locator):
+            self.node_at[locator] = node
+            if now < route.heard_at + LINK_PREFERRED_S:
+                return False
+        if route is not None and (is_routed == self.is_routed(route.locator) or is_routed):
+            self.node_at.pop(route.locator, None)
+        self.routes[node], self.node_at[locator] = Route(locator, node_id, now), node
+        return True
+
+    def forget(self, node: bytes) -> None:
+        """Delete what is known about a peer's addresses."""
+        if self.routes.pop(node, None) is not None:
+            self.node_at = {locator: each for locator, each in self.node_at.items() if each != node}
+
+
+def _is_classic(data: bytes) -> bool:
+    return (command_of(data) or 0) < FIRST_EXTENSION

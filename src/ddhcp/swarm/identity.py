@@ -1,0 +1,107 @@
+"""The messages that tell a node's identity from its address: ENVELOPE, ROSTER and CLONE-CHECK."""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import dataclass
+from typing import Final
+
+from . import constants as c
+from ._errors import DecodeError
+from ._fields import Encoded, Fields, all_fields
+
+IDENTITY_SIZE: Final = 16
+NO_LOCATOR: Final = bytes(16)
+NO_INCARNATION: Final = bytes(8)
+ENVELOPE_OVERHEAD: Final = 2 + IDENTITY_SIZE
+ROSTER_ENTRIES_PER_MESSAGE: Final = 27  # within MAX_EXTENSION_TARGET
+
+# Flags of an envelope.
+FOR_ALL: Final = 1  # the inner datagram is a multicast
+IS_CLONE_CHECK: Final = 2  # it is a CLONE-CHECK, whose sender must not be taken for the node that it names
+
+# Verdicts in a roster.
+IS_RUNNING: Final = 0
+IS_DECLARED_DOWN: Final = 1
+IS_RETIRED: Final = 2
+
+_COMMAND_AT: Final = 14
+_INNER_AT: Final = c.HEADER_SIZE + IDENTITY_SIZE
+_ENTRY_FIELD: Final = 33
+_ENTRY: Final = struct.Struct("!16s16sBI")
+_MUST_YIELD: Final = 1
+CLONE_CHECK_FIXED: Final = struct.Struct("!16s8s8sQ16s")
+
+
+def is_enveloped(data: bytes) -> bool:
+    """Return whether a datagram names its sender's identity."""
+    return len(data) >= c.HEADER_SIZE and data[_COMMAND_AT] == c.ENVELOPE
+
+
+def put_in_envelope(data: bytes, identity: bytes, flags: int) -> bytes:
+    """Add the sender's 16-byte identity to a datagram. An authentication tag inside covers that identity."""
+    return data[:_COMMAND_AT] + bytes((c.ENVELOPE, flags)) + identity + data[_COMMAND_AT:]
+
+
+def open_envelope(data: bytes) -> tuple[bytes, bytes, int]:
+    """Return the inner datagram, the sender's identity and the flags. Raises :class:`DecodeError`."""
+    identity = data[c.HEADER_SIZE : _INNER_AT]
+    if len(data) < _INNER_AT + 2 or data[_INNER_AT] == c.ENVELOPE or not any(identity):
+        raise DecodeError("extension-malformed")
+    return data[:_COMMAND_AT] + data[_INNER_AT:], identity, data[_COMMAND_AT + 1]
+
+
+@dataclass(frozen=True, slots=True)
+class RosterEntry:
+    """What the sender knows about a third node: a routed ``locator``, or a ``verdict`` given ``age_s`` ago."""
+
+    node: bytes
+    locator: bytes = NO_LOCATOR
+    verdict: int = IS_RUNNING
+    age_s: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Roster:
+    """ROSTER: introduces routed peers, and passes on which nodes the operator has declared down or retired."""
+
+    entries: tuple[RosterEntry, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CloneCheck:
+    """CLONE-CHECK: finds out whether two processes use one ``identity``, and which of them keeps it.
+
+    ``incarnation`` is the sender's, ``addressee`` the receiver's if the sender knows it. ``uptime_ms``: since the
+    sender started. ``must_yield``: the receiver is to take another identity. ``locator``: sent by a third node, which
+    has known that identity there.
+    """
+
+    identity: bytes
+    incarnation: bytes = NO_INCARNATION
+    addressee: bytes = NO_INCARNATION
+    uptime_ms: int = 0
+    locator: bytes = NO_LOCATOR
+    must_yield: bool = False
+
+
+def write_roster(message: Roster) -> Encoded:
+    """Encode the parts of a ROSTER."""
+    fields = [(_ENTRY_FIELD, _ENTRY.pack(x.node, x.locator, x.verdict, x.age_s)) for x in message.entries]
+    return c.ROSTER, 0, b"", fields
+
+
+def read_roster(flags: int, fixed: tuple[()], fields: Fields) -> Roster:
+    """Build a ROSTER from its parts."""
+    return Roster(tuple(RosterEntry(*_ENTRY.unpack_from(value)) for value in all_fields(fields, _ENTRY_FIELD)))
+
+
+def write_clone_check(m: CloneCheck) -> Encoded:
+    """Encode the parts of a CLONE-CHECK."""
+    fixed = CLONE_CHECK_FIXED.pack(m.identity, m.incarnation, m.addressee, m.uptime_ms, m.locator)
+    return c.CLONE_CHECK, _MUST_YIELD * m.must_yield, fixed, ()
+
+
+def read_clone_check(flags: int, fixed: tuple[bytes, bytes, bytes, int, bytes], fields: Fields) -> CloneCheck:
+    """Build a CLONE-CHECK from its parts."""
+    return CloneCheck(fixed[0], fixed[1], fixed[2], fixed[3], fixed[4], bool(flags & _MUST_YIELD))
