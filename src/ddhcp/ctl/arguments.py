@@ -148,7 +148,20 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "Make sure that the peer is off: if it still serves clients, addresses can be\n"
         "assigned twice. It rejoins by itself when it returns.",
     )  # fmt: skip
-    peer_down.add_argument("node", metavar="NODE", help="the peer's name, address or node ID")
+    retire = add(
+        "retire", commands.retire, "remove a server that will not return, on all nodes",
+        "  ddhcpctl retire gateway2\n"
+        "The server must be off. Its addresses are taken over as after peer-down, and it\n"
+        "no longer counts as missing.",
+    )  # fmt: skip
+    for parser in (peer_down, retire):
+        parser.add_argument("node", metavar="NODE", help="the peer's name, address or node ID")
+    add(
+        "end-wait", commands.end_wait, "stop waiting for leases that this node may not know",
+        "  ddhcpctl end-wait\n"
+        "Ends the waits that `ddhcpctl status` shows. If a lost server did grant a lease\n"
+        "that this node does not know, its address can be assigned twice.",
+    )  # fmt: skip
     add("drain", commands.drain, "flush leases to replicas, then stop the daemon")
     add("reload", commands.reload, "reload this node's configuration file")
 

@@ -308,10 +308,22 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Declare a peer down, so that its free addresses can be taken over."""
     done = "The peer at {address} is declared down."
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
-    if not options.json and not found["already_down"]:
-        print(f"Its free addresses are taken over after the lead time ({duration(found['lead_time_s'])}).")
-        print("If two servers are lost, that can take a lease time; see `ddhcpctl status`.")
+    if not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
+        print(f"Its free addresses are taken over in {duration(wait_s)}, when its unknown leases have expired.")
+        print("If it granted none, `ddhcpctl end-wait` takes them over now.")
     return found
+
+
+def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Remove a server that will not return from all nodes."""
+    return _run_and_report(
+        daemon, options, "retire", "The peer at {address} is retired on all nodes.", node=options.node
+    )
+
+
+def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Stop waiting for leases that this node may not know."""
+    return _run_and_report(daemon, options, "end-wait", "This node no longer waits for unknown leases.")
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -94,8 +94,11 @@ def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
     for peer in found["peers"]:
         if peer["partner"] or peer["state"] != "up":
             silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
-            label = " at ".join(filter(None, (peer["name"], peer["address"])))
+            label = " at ".join(filter(None, (peer["name"], peer.get("reached_at", peer["address"]))))
             rows.append(("partner" if peer["partner"] else "missing", text(f"{label}: {peer['state']}{silence}")))
+            if peer.get("phase", "normal") != "normal":
+                ends = f" Ends in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
+                rows.append(("", text(f"{peer['phase']}: {peer['meaning']}{ends}")))
     if found["lease_cap_s"]:
         rows.append(("lease cap", text(f"{duration(found['lease_cap_s'])} while classic or older nodes are present")))
     return rows

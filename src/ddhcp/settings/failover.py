@@ -41,7 +41,8 @@ LEAD_TIME = Setting(
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
     'When a silent peer is declared down, so that its free addresses can be taken over. "auto": after two lease times '
-    'plus 100 s. "never": only by `ddhcpctl peer-down NODE`',
+    'plus 100 s, but "never" beside a routed peer without a common client link. "never": only '
+    'by `ddhcpctl peer-down NODE`',
     reloadable=True,
 )  # fmt: skip
 SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)

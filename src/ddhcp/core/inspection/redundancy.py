@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 
 from ..authority import states
 from ..config import NEVER
@@ -49,6 +50,17 @@ class RedundancyInspection(Component):
             context.absence.has_resigned, max(0.0, context.absence.waits_until - now),
             self._components.roster.unreached(),
         )  # fmt: skip
+
+    def known_peers(self, name_of: Callable[[bytes], str], now: float) -> list[ReplicaPeerView]:
+        """Return the state of all ddhcp peers. One that shares no leases is unreachable once it has left."""
+        views = []
+        for peer in self._peers:
+            is_watched = self._components.channels.is_watched(peer)
+            if (peer.is_ddhcp or is_watched) and peer.address not in self._peers.retired:
+                view = self._peer_view(peer, name_of(peer.address), 0.0, now)
+                is_gone = not is_watched and view.state == "up" and not peer.is_up
+                views.append(replace(view, state="unreachable") if is_gone else view)
+        return views
 
     def _lacks_replicas(self, replicas: ReplicaSet) -> bool:
         expected = [*self._peers.partners, *replicas.members]

@@ -18,7 +18,7 @@ from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.lease import DECLINED, LEASED
-from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
+from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, ReplicaPeerView, Sighting, Totals, Wait
 from ..wiring import Components
 from .redundancy import RedundancyInspection
 
@@ -291,6 +291,10 @@ class Inspection(Component):
     def redundancy(self, now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         return self._redundancy.view(self.name_of, now)
+
+    def known_peers(self, now: float) -> list[ReplicaPeerView]:
+        """Return the failover state of all ddhcp peers, including those that share no leases with this node."""
+        return self._redundancy.known_peers(self.name_of, now)
 
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""

@@ -46,7 +46,7 @@ from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .health import FAILING, DaemonState, problems, worst_level
 from .lease_list import LeaseList
-from .redundancy import declare_peer_down, redundancy_problems, redundancy_status
+from .redundancy import redundancy_problems, redundancy_status
 from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
     address_text,
@@ -58,6 +58,7 @@ from .rows import (
 from .service import service_problems
 from .strangers import stranger_problems
 from .subnets import subnet_problems, subnet_rows
+from .verdicts import declare_peer_down, end_waits, retire_peer
 
 API_VERSION = 1
 DEFAULT_PAGE = 200
@@ -150,6 +151,8 @@ class Api:
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "peer-down": lambda arguments: declare_peer_down(node, host.feed_event, arguments, clock()),
+            "retire": lambda arguments: retire_peer(node, host.feed_event, arguments, clock()),
+            "end-wait": lambda arguments: end_waits(node, host.feed_event, clock()),
             "drain": self._drain,
             "reload": self._reload,
         }

@@ -7,6 +7,7 @@ from typing import Any
 
 from ...console.durations import duration
 from ...core import Node, Pool, dotted
+from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.inspection.tables import Inspection
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
@@ -180,6 +181,13 @@ def _describe_decision(decision: Decision, now: float) -> str:
 
 
 def _describe_block(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
+    sentences = _describe_claim(pool, index, block, totals)
+    if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
+        sentences.append(f"In this block the node is {block.service}: {block.meaning}.")
+    return sentences
+
+
+def _describe_claim(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:

@@ -26,6 +26,7 @@ PROBLEM_NAMES = (
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
     "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
+    "unconfirmed", "peers-unanswered",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"

@@ -1,20 +1,27 @@
-"""Report the failover state: replication status, its health checks, and the ``peer-down`` command."""
+"""Report the failover state: each peer's state, what it means for clients, when it ends, and the command that helps."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
-from ipaddress import ip_address
+from collections.abc import Iterator, Sequence
+from shlex import quote
 
 from ...console.durations import duration
-from ...core import Node, dotted
-from ...core.events import DeclarePeerDown
+from ...core.authority import states
 from ...core.views import RedundancyView, ReplicaPeerView
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
-from .health import WARNING, Problem
+from .health import WARNING, Problem, listed
 from .rows import address_text
 
-MAX_NAMED = 4  # peers listed in one message
+END_WAIT = "ddhcpctl end-wait"
+PHASES = tuple(state.name for state in states.PEER_STATES)
+_MEANINGS = {
+    states.PEER_NORMAL.name: "Leases are replicated.",
+    states.PEER_INTERRUPTED.name: "All leases are renewed; new clients get only this node's free addresses.",
+    states.PEER_STOPPED.name: "It was stopped in order; this node serves all clients.",
+    states.PEER_DOWN.name: "It counts as off; this node takes over its free addresses.",
+    states.PEER_UNCONFIRMED.name: "This node has not reached it since returning; clients keep the address they name.",
+    states.PEER_RECOVERING.name: "One of the two lost lease records; new clients get the other's free addresses.",
+}
 
 
 def redundancy_status(view: RedundancyView) -> dict[str, object]:
@@ -26,104 +33,125 @@ def redundancy_status(view: RedundancyView) -> dict[str, object]:
             {
                 "name": peer.name or None,
                 "address": address_text(peer.address),
+                "reached_at": address_text(peer.locator or peer.address),
                 "state": peer.state,
                 "silent_s": int(peer.silent_s),
                 "partner": peer.is_partner,
                 "on_client_link": peer.is_on_client_link,
+                "phase": peer.phase,
+                "meaning": _MEANINGS[peer.phase],
+                "ends_s": None if peer.ends_s is None else math.ceil(peer.ends_s),
+                "command": _command(peer, view),
             }
             for peer in view.peers
         ],
         "recovering_s": math.ceil(view.recovering_s),
+        "wait_s": math.ceil(wait_s(view)),
         "lease_cap_s": view.lease_cap_s,
     }
 
 
+def wait_s(view: RedundancyView) -> float:
+    """Return for how long this node still avoids free addresses on which unknown leases may run."""
+    return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
+
+
+def is_running(peer: ReplicaPeerView) -> bool:
+    """Return whether a peer is known to run, so that it must not be declared down."""
+    return peer.state == "up" or peer.is_on_client_link or peer.is_heard
+
+
+def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
+    """Return the command that gives clients more service, if the operator knows that the peer is off."""
+    if peer.phase in (states.PEER_DOWN.name, states.PEER_RECOVERING.name) or view.unconfirmed_s:
+        return END_WAIT if wait_s(view) else None
+    if is_running(peer) or (peer.phase == states.PEER_STOPPED.name and not view.is_strict):
+        return None
+    return f"ddhcpctl peer-down {quote(label(peer))}"
+
+
 def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
-    """Yield the failover health warnings: missing peers, unreplicated leases, pending takeover or recovery."""
-    if cut_off := [peer for peer in view.peers if peer.is_on_client_link]:
-        yield Problem(
-            "peer-partitioned", WARNING,
-            f"Running, but not replicating: {_labels(cut_off)}. Either a node cannot write its store (see the status "
-            "of both), or the server link is broken: check the cable and the firewall (UDP 1234 and 1235 over IPv6).",
-        )  # fmt: skip
-    if silent := [peer for peer in view.peers if peer.state == "unreachable" and not peer.is_on_client_link]:
-        yield Problem(
-            "peer-missing", WARNING,
-            f"No contact with {_labels(silent)} for {duration(int(min(peer.silent_s for peer in silent)))}. Known "
-            "leases are still renewed, but its free addresses cannot be used until failover.peer-down-after has passed "
-            "for their subnet. If it is off and will stay off, `ddhcpctl peer-down NODE` takes them over.",
-        )  # fmt: skip
+    """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
+    yield from _missing_peers(view)
     if view.unreplicated:
         missing = [peer for peer in view.peers if peer.state != "up"]
-        remedy = f"Bring back {_labels(missing)}, or add a server." if missing else "See `ddhcpctl peers`."
+        remedy = f"Bring back {labels(missing)}, or add a server." if missing else "See `ddhcpctl peers`."
+        has_copies = len(missing) < len(view.peers)
+        where = "on fewer servers than intended" if has_copies else "on this server only"
         yield Problem(
-            "leases-unreplicated", WARNING, f"{view.unreplicated} of {view.leases} leases lack a replica. {remedy}"
+            "leases-unreplicated", WARNING, f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}"
         )
     if view.takeover_s > 0:
         yield Problem(
             "takeover-pending", WARNING,
-            f"The free addresses of a peer that is down become usable in {duration(math.ceil(view.takeover_s))}, when "
-            "any lease that it did not replicate has expired. No action is needed.",
+            f"The free addresses of a peer that is down become usable in {_time(view.takeover_s)}, when any lease that "
+            f"it did not replicate has expired. If it granted none, `{END_WAIT}` uses them now.",
         )  # fmt: skip
     if view.recovering_s > 0:
         yield Problem(
             "recovering", WARNING,
-            "This node lost data or was declared down. It renews leases, and allocates from the affected blocks again "
-            f"in {duration(math.ceil(view.recovering_s))}. Until then new clients may need its peers.",
+            "This node lacks lease records, as a store was lost or rolled back. It renews leases, and allocates from "
+            f"the affected blocks again in {_time(view.recovering_s)}. If none is unknown, `{END_WAIT}` ends the wait.",
+        )  # fmt: skip
+    if view.unreached:
+        named = listed([str(address_text(address)) for address in view.unreached])
+        yield Problem(
+            "peers-unanswered", WARNING,
+            f"No answer from {named} (swarm.peers). Check that ddhcp runs there with the same key and prefix, the "
+            "route, and that the firewalls pass swarm.routed-port (UDP).",
         )  # fmt: skip
 
 
-def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
-    """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), now)
-    if peer.state == "up":
-        raise RequestError(
-            f"{_label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "
-            "`ddhcpctl status` shows it as unreachable", "conflict",
+def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
+    unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
+    if cut_off := [peer for peer in unreachable if is_running(peer)]:
+        yield Problem(
+            "peer-partitioned", WARNING,
+            f"Running, but not replicating: {labels(cut_off)}. The server link is broken, at least in one direction: "
+            "check the cable, the key and the firewall (UDP 1234 and 1235 over IPv6, or swarm.routed-port).",
         )  # fmt: skip
-    if peer.is_on_client_link:
-        raise RequestError(
-            f"{_label(peer)} is still heard on the client link; repair the server link, or stop that node", "conflict"
+    silent = [peer for peer in unreachable if not is_running(peer)]
+    if view.unconfirmed_s > 0:
+        yield Problem(
+            "unconfirmed", WARNING,
+            "This node is back from an absence in which a partner may have taken over. It renews leases, and serves "
+            f"new clients when it has reached its partners, or in {_time(view.unconfirmed_s)}. If they have been off "
+            f"all the time, `{END_WAIT}` ends the wait.",
+        )  # fmt: skip
+    elif silent:
+        first = min(silent, key=lambda peer: (peer.phase == states.PEER_STOPPED.name, peer.silent_s))
+        yield Problem(
+            "peer-missing", WARNING,
+            f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {_outlook(first, view)}",
+        )  # fmt: skip
+
+
+def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
+    """Say what the absence of a peer means for clients, and what the operator can do."""
+    name = quote(label(peer))
+    if peer.phase == states.PEER_STOPPED.name:
+        return f"{_MEANINGS[peer.phase]} Start it again, or run `ddhcpctl retire {name}` if it will not return."
+    if view.has_resigned and view.is_strict:
+        return (
+            "This node was stopped before it, so it prolongs no lease from that time, and has few free addresses. "
+            f"Start the partner, or run `ddhcpctl peer-down {name}` if it is off and will stay off."
         )
-    feed(DeclarePeerDown(peer.address))
-    return {
-        "name": peer.name or None,
-        "address": address_text(peer.address),
-        "already_down": peer.state == "down",
-        "lead_time_s": node.config.lead_time_s,
-    }
+    until = "" if peer.ends_s is None else f" for another {_time(peer.ends_s)}"
+    return (
+        f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and will stay "
+        f"off, `ddhcpctl peer-down {name}` takes them over."
+    )
 
 
-def _find_peer(node: Node, wanted: str, now: float) -> ReplicaPeerView:
-    """Look a peer up by name, inter-server link address, client link address or node id."""
-    if not wanted:
-        raise RequestError('"node" must be the name or address of a peer')
-    try:
-        key = str(ip_address(wanted.partition("%")[0]))
-    except ValueError:
-        key = wanted.lower()
-    peers = node.inspect.redundancy(now).peers
-    aliased = {
-        row.address for row in node.peers_of_ours() if row.partner_address and key == dotted(row.partner_address)
-    }
-    aliased |= {row.address for row in node.inspect.peers(now) if key == row.node_id.hex()}
-    found = [
-        peer for peer in peers if peer.address in aliased or key in (peer.name.lower(), address_text(peer.address))
-    ]
-    if not found:
-        raise RequestError(
-            f"{wanted!r} shares no leases with this node; peers that do: {_labels(peers) or 'none'}", "not-found"
-        )
-    if len(found) > 1:
-        addresses = ", ".join(f"{address_text(peer.address)} ({peer.state})" for peer in found[:MAX_NAMED])
-        raise RequestError(f"{wanted!r} matches several peers; give an address: {addresses}", "conflict")
-    return found[0]
+def _time(seconds: float) -> str:
+    return duration(math.ceil(seconds))
 
 
-def _label(peer: ReplicaPeerView) -> str:
+def label(peer: ReplicaPeerView) -> str:
+    """Return a peer's name, or else its address."""
     return peer.name or str(address_text(peer.address))
 
 
-def _labels(peers: Sequence[ReplicaPeerView]) -> str:
-    more = f" and {len(peers) - MAX_NAMED} more" if len(peers) > MAX_NAMED else ""
-    return ", ".join(map(_label, peers[:MAX_NAMED])) + more
+def labels(peers: Sequence[ReplicaPeerView]) -> str:
+    """List the first few of these peers."""
+    return listed([label(peer) for peer in peers])

@@ -64,6 +64,8 @@ def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
         "offered": block.offered,
         "leased": block.leased,
         "timeout_s": block.timeout_s,
+        "service": block.service or None,
+        "reason": block.reason or None,
     }
 
 

@@ -11,7 +11,8 @@ from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.inspection.subnets import SubnetUsage
 from ...core.views import RedundancyView
 from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
-from .rows import address_text, mac_text
+from .redundancy import END_WAIT, is_running, label, wait_s
+from .rows import mac_text
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the node that owns the address does not answer. Check that node and the server link"
@@ -67,18 +68,19 @@ def _unanswered(found: Unserved, usage: list[SubnetUsage], redundancy: Redundanc
 def _unusable(free: int, redundancy: RedundancyView) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
     cause = f"this node cannot lease any of the {counted(free, 'free address', 'free addresses')}"
-    if silent := [peer for peer in redundancy.peers if peer.state == "unreachable"]:
-        names = [peer.name or str(address_text(peer.address)) for peer in silent]
-        if any(peer.is_on_client_link for peer in silent):  # it still leases, so it must not be declared down
+    silent = [peer for peer in redundancy.peers if peer.state == "unreachable"]
+    if silent and not redundancy.unconfirmed_s:
+        names = [label(peer) for peer in silent]
+        if any(map(is_running, silent)):  # it still leases, so it must not be declared down
             return f"{cause} without {listed(names)}. Repair the server link"
         return (
             f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {names[0]}` if it is off "
             "and will stay off"
         )
-    if wait_s := max(redundancy.recovering_s, redundancy.takeover_s):
+    if left_s := wait_s(redundancy):
         return (
-            f"{cause} for another {duration(math.ceil(wait_s))}, as leases unknown to it may be running. Start the "
-            "server that has them, or add a range"
+            f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. Start the "
+            f"server that has them, or run `{END_WAIT}` if there are none"
         )
     return (
         f"{cause}. They belong to other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl "

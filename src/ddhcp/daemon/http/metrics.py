@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from ...primitives.histogram import Histogram
 from ..api.health import FAILING, PROBLEM_NAMES
+from ..api.redundancy import PHASES
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
@@ -182,6 +183,15 @@ def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
         for state in ("up", "unreachable", "down"):
             states.add_metric((peer["name"] or address, address, state), peer["state"] == state)
     yield states
+    phases = GaugeMetricFamily(
+        "ddhcp_peer_phase", "Failover state of each peer that shares leases", labels=("peer", "address", "phase")
+    )
+    for peer in status["peers"]:
+        address = peer["address"] or ""
+        for phase in PHASES:
+            phases.add_metric((peer["name"] or address, address, phase), peer["phase"] == phase)
+    yield phases
+    yield _gauge("ddhcp_wait_seconds", "Time until all waits for unknown leases have ended", status["wait_s"])
 
 
 def _counters(found: Counters) -> Iterable[Metric]:

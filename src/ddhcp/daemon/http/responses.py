@@ -5,6 +5,7 @@ from __future__ import annotations
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE
 from ..api.commands import API_VERSION, LEASE_STATES
+from ..api.redundancy import PHASES
 from .json_schema import (
     Schema,
     array,
@@ -31,6 +32,7 @@ def _counts(*names: str) -> Schema:
 
 
 _NODE_ID = string("Node ID; zeros if unknown", pattern="^[0-9a-f]{16}$")
+_WAIT = unsigned("Time for which this node avoids free addresses on which unknown leases may run")
 _NODE_NAME = nullable(string("Node name"))
 _NODE_ADDRESS = nullable(string("The node's address on the server link"))
 _INSTANCE = string("Changes at each start of the daemon, when event numbers restart too")
@@ -100,10 +102,16 @@ STATUS = response(
                 silent_s=unsigned("Seconds since the peer's last message"),
                 partner=boolean("Whether the peer serves the same clients"),
                 on_client_link=boolean("Whether the peer is reachable only on the client network"),
+                reached_at=nullable(string("Where messages to the peer are sent now")),
+                phase=string("Failover state", enum=list(PHASES)),
+                meaning=string("What the failover state means for clients"),
+                ends_s=nullable(unsigned("Time until the state, or the wait in it, ends by itself")),
+                command=nullable(string("The command that helps if the peer is off")),
             ),
             "Peers that share leases with this node",
         ),
         recovering_s=unsigned("Time until this node allocates again after losing data"),
+        wait_s=_WAIT,
         lease_cap_s=nullable(unsigned("Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes")),
     ),
     registry=nullable(
@@ -146,6 +154,8 @@ BLOCK = record(
     offered=nullable(integer("Offered addresses; null in a peer's block")),
     leased=nullable(integer("Leased addresses; null in a peer's block")),
     timeout_s=unsigned("Time until the state expires"),
+    service=nullable(string("What this node does in the block; null if it does not store it")),
+    reason=nullable(string("The authority state behind that, such as normal or syncing")),
 )
 BLOCKS = response(blocks=array(BLOCK), next=nullable(integer('Value of "after" for the next page')))
 MAP = response(
@@ -250,8 +260,10 @@ PEER = record(
 )
 PEERS = response(peers=array(PEER), left_out=unsigned())
 PEER_DOWN = response(
-    name=_NODE_NAME, address=_NODE_ADDRESS, already_down=boolean(), lead_time_s=unsigned("Configured lead time")
-)
+    name=_NODE_NAME, address=_NODE_ADDRESS, already_down=boolean(), lead_time_s=unsigned("Configured lead time"),
+    wait_s=_WAIT,
+)  # fmt: skip
+WAITS_ENDED = response(ended_s=unsigned("What was left of the longest wait"))
 RETIRED = response(name=_NODE_NAME, address=_NODE_ADDRESS)
 DRAINING = response(draining=boolean(), blocks=integer("Blocks to hand over"), takers=integer("Eligible peers"))
 

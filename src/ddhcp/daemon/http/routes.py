@@ -144,6 +144,7 @@ ENDPOINTS = (
         "POST", "/peers/{node}/retire", "retire", "Retire a peer that will not return", responses.RETIRED,
         {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}, errors=(409,),
     ),
+    Endpoint("POST", "/end-wait", "end-wait", "Stop waiting for unknown leases to expire", responses.WAITS_ENDED),
     Endpoint("PUT", "/denied/{mac}", "deny", "Deny a device on all nodes", responses.CHANGE, _MAC, errors=(409,)),
     Endpoint("DELETE", "/denied/{mac}", "allow", "Allow a denied device again", responses.CHANGE, _MAC, errors=(409,)),
     Endpoint("GET", "/subnets", Queries.subnets, "List subnets and their utilisation", responses.SUBNETS),

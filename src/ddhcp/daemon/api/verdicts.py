@@ -1,0 +1,84 @@
+"""The commands by which an operator tells a node what it cannot know: ``peer-down``, ``retire`` and ``end-wait``."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from ipaddress import ip_address
+
+from ...console.durations import duration
+from ...core import Node, dotted
+from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
+from ...core.views import ReplicaPeerView
+from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
+from .health import MAX_NAMED
+from .redundancy import is_running, label, labels, wait_s
+from .rows import address_text
+
+
+def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
+    """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
+    peer = _silent_peer(node, arguments, now)
+    feed(DeclarePeerDown(peer.address))
+    return {
+        "name": peer.name or None,
+        "address": address_text(peer.address),
+        "already_down": peer.state == "down",
+        "lead_time_s": node.config.lead_time_s,
+        "wait_s": math.ceil(wait_s(node.inspect.redundancy(now))),
+    }
+
+
+def retire_peer(node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, now: float) -> Answer:
+    """Execute ``retire``. Raises :class:`RequestError` if the peer is still running."""
+    peer = _silent_peer(node, arguments, now)
+    feed(RetirePeer(peer.address))
+    return {"name": peer.name or None, "address": address_text(peer.address)}
+
+
+def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> Answer:
+    """Execute ``end-wait``."""
+    left_s = wait_s(node.inspect.redundancy(now))
+    feed(EndWaits())
+    return {"ended_s": math.ceil(left_s)}
+
+
+def _silent_peer(node: Node, arguments: Arguments, now: float) -> ReplicaPeerView:
+    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), now)
+    if peer.state == "up":
+        raise RequestError(
+            f"{label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "
+            "`ddhcpctl status` shows it as unreachable", "conflict",
+        )  # fmt: skip
+    if is_running(peer):
+        link = "client" if peer.is_on_client_link else "server"
+        raise RequestError(
+            f"{label(peer)} is still heard on the {link} link; repair the server link, or stop that node", "conflict"
+        )
+    return peer
+
+
+def _find_peer(node: Node, wanted: str, now: float) -> ReplicaPeerView:
+    """Look a peer up by name, node id, or its address on the server link or a client link."""
+    if not wanted:
+        raise RequestError('"node" must be the name or address of a peer')
+    try:
+        key = str(ip_address(wanted.partition("%")[0]))
+    except ValueError:
+        key = wanted.lower()
+    peers = node.inspect.known_peers(now)
+    aliased = {
+        row.address for row in node.peers_of_ours() if row.partner_address and key == dotted(row.partner_address)
+    }
+    aliased |= {row.address for row in node.inspect.peers(now) if key == row.node_id.hex()}
+    found = [
+        peer
+        for peer in peers
+        if peer.address in aliased or key in (peer.name.lower(), address_text(peer.address), address_text(peer.locator))
+    ]
+    if not found:
+        raise RequestError(f"{wanted!r} is no peer of this node; its peers: {labels(peers) or 'none'}", "not-found")
+    if len(found) > 1:
+        addresses = ", ".join(f"{address_text(peer.address)} ({peer.state})" for peer in found[:MAX_NAMED])
+        raise RequestError(f"{wanted!r} matches several peers; give an address: {addresses}", "conflict")
+    return found[0]
