@@ -14,8 +14,9 @@ import pytest
 from conversations.comparison import Outcome, agreed, differences
 from conversations.v4.deliberate import DELIBERATE
 from conversations.v4.player import play
-from conversations.v4.script import STEPS, draw
+from conversations.v4.script import STEPS, Device, Script, Step, draw
 from conversations.v4.servers import LAB_ADDRESSES, REFERENCES, Ddhcp, real_server
+from conversations.v4.site import Site, Subnet
 from support.server_lab import ServerLab
 
 
@@ -57,3 +58,12 @@ def test_only_unanimous_servers_in_the_same_situation_count(theirs, situation, i
 def test_each_deliberate_difference_is_in_the_manual() -> None:
     manual = (Path(__file__).parents[2] / "docs" / "support.md").read_text()
     assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_pair_renews_a_relayed_address_of_the_previous_server_by_unicast(seed: int) -> None:
+    """The renewal bypasses the relay, and waits both for the partner's answer and for a claim."""
+    devices = [Device(f"02:00:00:00:00:0{number}", "MAC", 3) for number in range(5)]
+    steps = [Step("boot", "", 0), *(Step("bring free", "renew", number, seed * 5 + number) for number in range(1, 5))]
+    script = Script(Site({number: Subnet(number) for number in (1, 2, 3)}), devices, steps)
+    assert [each.facts["answer"] for each in play(script, Ddhcp(2, seed))[1:]] == ["ACK"] * 4

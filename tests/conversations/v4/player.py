@@ -80,6 +80,7 @@ class _Player:
 
     def _request(self, client: Client, **fields: int) -> bool:
         replies = self._send(client, c.REQUEST, **fields)
+        replies = [each for each in replies if each.message.message_type != c.OFFER]  # a partner's late one
         client.is_up = bool(replies) and replies[0].message.message_type == c.ACK
         if client.is_up:
             client.address, client.server = replies[0].message.yiaddr, replies[0].message.server_identifier

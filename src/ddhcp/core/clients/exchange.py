@@ -122,4 +122,6 @@ class Exchanges(Component):
         if policy is None:
             return None
         key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
-        return Exchange(request, policy, key, relay_info=self._policies.trusted_relay_info(request))
+        # Only a unicast can have selected a subnet that a broadcast would not, and it must do so again after a wait.
+        is_unicast = link is not None and policy is not self._policies.resolve(request, link, False)
+        return Exchange(request, policy, key, 0, is_unicast, self._policies.trusted_relay_info(request))
