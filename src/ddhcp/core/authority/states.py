@@ -108,7 +108,7 @@ class PeerState:
 PEER_NORMAL: Final = PeerState("normal", "both store every lease", NOTHING, "its own free addresses", "by agreement")
 PEER_INTERRUPTED: Final = PeerState(
     "interrupted", "the partner is silent or cannot commit, and may still serve", A_LEASE, "its own free addresses",
-    "not reused",
+    "no",
 )  # fmt: skip
 PEER_STOPPED: Final = PeerState(
     "stopped", "the partner has stopped in order, and left no lease unknown", A_WISH, "all free addresses", "at once"
@@ -119,7 +119,7 @@ PEER_DOWN: Final = PeerState(
 )  # fmt: skip
 PEER_UNCONFIRMED: Final = PeerState(
     "unconfirmed", "this server is back from a long absence, and has not reached the partner", A_WISH,
-    "its own free addresses after 110 s", "not reused",
+    "its own free addresses after 110 s", "no",
 )  # fmt: skip
 PEER_RECOVERING: Final = PeerState(
     "recovering", "one of the two has lost its disk", NOTHING, "the other server's free addresses",
