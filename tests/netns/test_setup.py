@@ -119,6 +119,31 @@ def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None
     assert {(each.option(c.OPT_ROUTER), each.option(c.OPT_DNS)) for each in leased} == {("192.168.1.254", "9.9.9.9")}
 
 
+@pytest.fixture
+def other_site(switch: Switch, tmp_path: Path) -> Iterator[Switch]:
+    """A second LAN, with a router between it and the first."""
+    made = Switch(tmp_path, "switch1", "192.168.2.1")
+    for name in ("switch0", "switch1"):
+        Path(f"/proc/sys/net/ipv4/conf/{name}/forwarding").write_text("1")
+    yield made
+    made.close()
+
+
+def test_a_server_joins_from_another_network(switch: Switch, other_site: Switch) -> None:
+    first, second = switch.host("attic", FIRST), other_site.host("branch", "192.168.2.2")
+    command = first.json("ddhcp init")["join_command"]
+    assert second.json(f"{command} --range 192.168.2.50-192.168.2.59")["peers"] == ["attic"]
+    near, far = clients(2), clients(2, first=2)
+    assert switch.lease(near)
+    assert other_site.lease(far)
+    assert hosts_of(near) <= set(range(100, 250))
+    assert hosts_of(far) <= set(range(50, 60))
+    assert [each.option(c.OPT_ROUTER) for each in near + far] == [ROUTER] * 2 + ["192.168.2.1"] * 2
+    first.run("ddhcpctl config set dns-servers=9.9.9.9")
+    assert other_site.lease(far)
+    assert {each.option(c.OPT_DNS) for each in far} == {"9.9.9.9"}
+
+
 def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(switch: Switch) -> None:
     first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     printer, *others = clients(4)

@@ -29,7 +29,7 @@ from ...settings.value_types import toml
 from ...store.location import leased_span
 from ..api.health import FAILING
 from ..http.service import require_libraries
-from ..links.interfaces import interface_with_address
+from ..links.interfaces import get_interface, interface_with_address
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
 from . import first_policy, join_token, summary
@@ -263,11 +263,14 @@ class _Setup:
             self._dialogue.warn(f"there is no dashboard: {error}")
         values |= earlier.settings
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
+        cable = get_interface(options.server_interface or nearby or "")
+        is_multicast_enough = cable is not None and cable.link_local is not None
         chosen = {
             schema.CLIENT_INTERFACES.key: options.client_interface and [options.client_interface],
             schema.SERVER_INTERFACE.key: options.server_interface,
             schema.HTTP_LISTEN.key: options.http,
             schema.KEY_FILE.key: self._is_join and str(instance.file("key")),
+            schema.PEERS.key: self._is_join and not is_multicast_enough and [options.server],
             schema.WAIT_FOR_POLICY.key: True,
             # As in the unit, so that a start without systemd finds the same leases.
             schema.STORE_PATH.key: str(instance.store),
@@ -311,7 +314,7 @@ class _Setup:
                 if not self._has_policy(status := self._wait(self._has_policy, timeout_s)):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
-                        "both firewalls let UDP ports 1234 and 1235 pass. This server keeps trying."
+                        "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
                     )
                     return status
             self._add_own_network(link)

@@ -27,7 +27,7 @@ def lacks_policy(status: Object) -> bool:
 def collect(instance: Instance, settings: Settings, link: Link, status: Object, *, has_unit: bool) -> Object:
     """Return the result as ``--json`` prints it."""
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
-    subnets = instance.daemon.ask("subnets")["subnets"]
+    subnets = instance.daemon.ask("subnets")["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask("peers")["peers"]
     return {
         "serving": status["health"] != FAILING,
