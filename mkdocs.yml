@@ -37,6 +37,7 @@ nav:
       - how-to/install.md
       - how-to/setup.md
       - how-to/two-servers.md
+      - how-to/two-locations.md
       - how-to/mesh.md
       - how-to/sites.md
       - how-to/vlans.md

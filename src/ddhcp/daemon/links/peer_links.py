@@ -279,9 +279,11 @@ class PeerLinks:
         if not interface.mac:
             return interface, "it has no Ethernet address"
         # Older nodes know this one by its address, so it changes only when it must.
-        for kept in (self._reported, self.stored):
-            if kept is not None and kept.address in interface.link_locals:
-                return replace(interface, link_local=kept.address), ""
+        kept = [self._reported.address] if self._reported is not None else []
+        kept += [self.stored.address, self.stored.link_address] if self.stored is not None else []
+        for each in kept:
+            if each in interface.link_locals:
+                return replace(interface, link_local=each), ""
         return interface, "" if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
 
     def _use(self, interface: Interface, now: float) -> str:
