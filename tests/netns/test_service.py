@@ -61,7 +61,8 @@ def test_the_daemon_detaches_reopens_its_log_and_cleans_up(
     background: Callable[..., subprocess.CompletedProcess[str]], tmp_path: Path
 ) -> None:
     started = background()
-    assert (started.returncode, started.stdout, started.stderr) == (0, "", "")
+    assert (started.returncode, started.stderr) == (0, "")
+    assert "ddhcpctl -C " in started.stdout
     pid, log = int((tmp_path / "ddhcp.pid").read_text()), tmp_path / "log"
     assert (tmp_path / "ctl" / "ddhcp.sock").is_socket(), "ready when the command returns"
     assert os.getsid(pid) != os.getsid(0)

@@ -177,6 +177,7 @@ def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) ->
         assert is_healthy()
         run("ip", "link", "set", "client0", "down")
         wait_until(lambda: not is_healthy(), TIMEOUT_S, "a failing health check")
+    Path("/run/ddhcp").rmdir()  # later tests in this process share /run
 
 
 def test_the_configuration_is_printed_as_utf_8_in_an_ascii_locale(tmp_path: Path) -> None:
