@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from ..primitives.identifiers import BlockIndex
 from .records import (
     StoredBlock,
     StoredClaim,
@@ -122,8 +123,8 @@ class AskRegistry:
 
     number: int
     ttl_s: int
-    wanted: tuple[tuple[int, bytes], ...] = ()
-    unwanted: tuple[int, ...] = ()
+    wanted: tuple[tuple[BlockIndex, bytes], ...] = ()
+    unwanted: tuple[BlockIndex, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)
@@ -137,7 +138,7 @@ class SaveBlock:
 class ForgetBlock:
     """Delete the stored row of an address block that this node owns. Its leases are deleted separately."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True, frozen=True)
@@ -151,7 +152,7 @@ class SaveClaim:
 class ForgetClaim:
     """Delete another node's claim of address block ``index`` from the lease store."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True, frozen=True)
@@ -179,7 +180,7 @@ class SaveReplicaSet:
 class ForgetReplicaSet:
     """Delete the replica set of address block ``index`` from the lease store. Its leases are deleted separately."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True, frozen=True)

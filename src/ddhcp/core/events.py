@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import BlockIndex
 from .config import NodeConfig
 from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
@@ -243,8 +244,8 @@ class RegistryAnswered:
     number: int
     problem: str = ""
     ttl_s: float = 0.0
-    standing: tuple[int, ...] = ()
-    refused: tuple[tuple[int, bytes, bytes], ...] = ()
+    standing: tuple[BlockIndex, ...] = ()
+    refused: tuple[tuple[BlockIndex, bytes, bytes], ...] = ()
     nodes: tuple[bytes, ...] = ()
     warning: str = ""
 

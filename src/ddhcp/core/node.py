@@ -8,6 +8,7 @@ import random
 from collections.abc import Callable
 
 from ..dhcp.constants import OPT_LEASE_TIME
+from ..primitives.identifiers import BlockIndex
 from ..swarm import Memo
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
@@ -361,7 +362,7 @@ class Node:
             refresh_factor=REFRESH_FACTOR,
         )
 
-    def own_blocks(self, now: float) -> set[int]:
+    def own_blocks(self, now: float) -> set[BlockIndex]:
         """Return the indices of this node's address blocks with unexpired claims."""
         return {index for index, block in self._components.table.ours.items() if block.expires_at > now}
 

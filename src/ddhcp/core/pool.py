@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from ..primitives.identifiers import BlockIndex
 from .address_set import AddressSet, Span, merge_spans
 
 MIN_PREFIX_LEN = 8  # a shorter prefix would be more than a private network can hold
@@ -90,19 +91,19 @@ class Pool:
         """Return a copy of this address pool with more addresses."""
         return Pool(self.prefix, self.prefix_len, self.block_size, (*self.more, *spans))
 
-    def index_of(self, address: int) -> int:
+    def index_of(self, address: int) -> BlockIndex:
         """Return the index of the block that holds ``address``."""
-        return ((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift
+        return BlockIndex(((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift)
 
-    def first_address(self, index: int) -> int:
+    def first_address(self, index: BlockIndex) -> int:
         """Return the first address of block ``index``."""
         return (self.prefix + (index << self._block_shift)) & 0xFFFFFFFF
 
-    def has_block(self, index: int) -> bool:
+    def has_block(self, index: BlockIndex) -> bool:
         """Return whether address block ``index`` is in the pool."""
         return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
 
-    def is_home(self, index: int) -> bool:
+    def is_home(self, index: BlockIndex) -> bool:
         """Return whether address block ``index`` is in the home prefix (``-N``)."""
         return 0 <= index << self._block_shift < self._home_size
 

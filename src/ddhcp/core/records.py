@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from ..primitives.identifiers import BlockIndex
+
 
 @dataclass(slots=True, frozen=True)
 class StoredBlock:
     """An address block that this node owns, with the expiry of its announced claim (``promised_until``)."""
 
-    index: int
+    index: BlockIndex
     promised_until: float
 
 
@@ -24,7 +26,7 @@ class StoredClaim:
     plus slack, so that most refreshes need no write.
     """
 
-    index: int
+    index: BlockIndex
     owner_id: bytes
     owner: bytes
     closed_until: float
@@ -101,7 +103,7 @@ class StoredReplicaSet:
     record. ``epoch``: a random number below 2^32 that distinguishes separate claims of one block.
     """
 
-    index: int
+    index: BlockIndex
     epoch: int
     founder: bytes
     members: tuple[StoredMember, ...]

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from ..primitives.identifiers import BlockIndex
+
 
 @dataclass(frozen=True, slots=True)
 class BlockView:
@@ -17,7 +19,7 @@ class BlockView:
     ``service``, ``reason``, ``meaning``: what this node does in the block, and why; "" if it does not store it.
     """
 
-    index: int
+    index: BlockIndex
     state: int
     owner: bytes
     claim_count: int

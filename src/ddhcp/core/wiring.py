@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from ..primitives.identifiers import BlockIndex
 from .authority.authority import Authority
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
@@ -278,7 +279,7 @@ class Components(State):
         context = self.context
         while context.internal_events:
             batch, context.internal_events = context.internal_events, []
-            are_addresses_free, settled = False, list[int]()
+            are_addresses_free, settled = False, list[BlockIndex]()
             for event in batch:
                 if isinstance(event, AddressesFree):
                     are_addresses_free = True

@@ -12,6 +12,7 @@ from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.records import StoredBlock, StoredLease
 from ..dhcp import Message, binding_identity
 from ..dhcp import constants as c
+from ..primitives.identifiers import BlockIndex
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
 from .model import Lease
@@ -77,9 +78,9 @@ def _row(lease: Lease, config: NodeConfig, now: float, to_boot: float) -> Stored
     return StoredLease(int(lease.address), client, chaddr, state, ends_at, lease.hostname)
 
 
-def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, float]:
+def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[BlockIndex, float]:
     """Return the claim expiry of each address block that has an active lease."""
-    expiries: dict[int, float] = {}
+    expiries: dict[BlockIndex, float] = {}
     for row in rows:
         if row.state == "leased":
             index = config.pool.index_of(row.address)

@@ -28,6 +28,7 @@ from dataclasses import dataclass, field
 from ..core.events import SwarmReceived
 from ..dhcp import Message, build_reply
 from ..dhcp import constants as c
+from ..primitives.identifiers import BlockIndex
 from ..swarm import (
     CLASSIC_CLAIMS_PER_PACKET,
     LEASEACK,
@@ -69,7 +70,7 @@ class Entry:
 class ClassicBlock:
     """A block of a simulated ddhcpd node. ``leases`` is keyed by offset, and None until a table is allocated."""
 
-    index: int
+    index: BlockIndex
     state: int = FREE
     owner: bytes = bytes(16)
     until: int = 0
@@ -92,7 +93,7 @@ class _Memory:
     rng: random.Random
     blocks: dict[int, ClassicBlock] = field(default_factory=dict)
     ours: list[ClassicBlock] = field(default_factory=list)  # in the order of claiming
-    claiming: dict[int, int] = field(default_factory=dict)  # block to inquiries sent
+    claiming: dict[BlockIndex, int] = field(default_factory=dict)  # block to inquiries sent
     pending: dict[tuple[int, bytes], _Pending] = field(default_factory=dict)
     learning_until: int | None = None
     next_expiry: int = 0  # the earliest expiry of a block or lease
@@ -260,7 +261,7 @@ class ClassicHost(Host):
             spares += self._pool.block_size - self._reserved_in(block.index) - len(block.leases or {})
         return spares
 
-    def _reserved_in(self, index: int) -> int:
+    def _reserved_in(self, index: BlockIndex) -> int:
         return sum(self._pool.index_of(address) == index for address in self._reserved)
 
     def _claim_more(self, spares: int) -> None:
@@ -275,13 +276,13 @@ class ClassicHost(Host):
             memory.claiming[index] = 0
             missing -= size
 
-    def _pick_free(self) -> int | None:
+    def _pick_free(self) -> BlockIndex | None:
         memory, count = self._memory, self._pool.block_count
         for _ in range(20):
-            index = memory.rng.randrange(count)
+            index = BlockIndex(memory.rng.randrange(count))
             if self._state(index) == FREE and index not in memory.claiming:
                 return index
-        free = [i for i in range(count) if self._state(i) == FREE and i not in memory.claiming]
+        free = [i for i in map(BlockIndex, range(count)) if self._state(i) == FREE and i not in memory.claiming]
         return memory.rng.choice(free) if free else None
 
     def _refresh(self, now: int) -> None:
@@ -292,19 +293,19 @@ class ClassicHost(Host):
                 block.until = now + timeout_s
             self._announce([block.index for block in self._memory.ours])
 
-    def _announce(self, indices: list[int]) -> None:
+    def _announce(self, indices: list[BlockIndex]) -> None:
         timeout_s = self.setup.block_timeout_s
         for start in range(0, len(indices), CLASSIC_CLAIMS_PER_PACKET):
             part = indices[start : start + CLASSIC_CLAIMS_PER_PACKET]
             self._multicast(self._codec.update_claim([(index, timeout_s) for index in part]))
 
-    def _block(self, index: int) -> ClassicBlock:
+    def _block(self, index: BlockIndex) -> ClassicBlock:
         block = self._memory.blocks.get(index)
         if block is None:
             block = self._memory.blocks[index] = ClassicBlock(index)
         return block
 
-    def _state(self, index: int) -> int:
+    def _state(self, index: BlockIndex) -> int:
         block = self._memory.blocks.get(index)
         return FREE if block is None else block.state
 
@@ -353,7 +354,7 @@ class ClassicHost(Host):
         if kept:
             self._announce(kept)
 
-    def _on_inquire(self, node_id: bytes, indices: tuple[int, ...]) -> None:
+    def _on_inquire(self, node_id: bytes, indices: tuple[BlockIndex, ...]) -> None:
         now = self._now()
         for index in indices:
             if index >= self._pool.block_count:
@@ -409,7 +410,7 @@ class ClassicHost(Host):
 
     # --- from clients ---------------------------------------------------------------------------
 
-    def owned_blocks(self) -> set[int]:
+    def owned_blocks(self) -> set[BlockIndex]:
         return {block.index for block in self._memory.ours} if self.is_up else set()
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
@@ -461,7 +462,7 @@ class ClassicHost(Host):
             self._answer(request, c.ACK, address)
         elif block.state == CLAIMED:
             self._forward(request, block.owner, address)
-        elif self._state(0) == OURS:  # the ownership test checks only block 0 (4)
+        elif self._state(BlockIndex(0)) == OURS:  # the ownership test checks only block 0 (4)
             self._answer(request, c.NAK, 0)
 
     def _forward(self, request: Message, owner: bytes, address: int) -> None:

@@ -13,6 +13,7 @@ from ..core import effects as f
 from ..core import events as e
 from ..core.errors import InvariantError
 from ..core.views import BlockView
+from ..primitives.identifiers import BlockIndex
 from .disk import Disk
 from .engine import Engine, Timer
 from .machine import Host, Realm
@@ -36,7 +37,7 @@ class Core(Protocol):
 
     def handle(self, event: e.Event, now: float) -> list[f.Effect]: ...
     def deadline(self, now: float = -math.inf) -> float | None: ...
-    def own_blocks(self, now: float) -> set[int]: ...
+    def own_blocks(self, now: float) -> set[BlockIndex]: ...
     def block_views(self, now: float) -> list[BlockView]: ...
 
 
@@ -183,7 +184,7 @@ class DdhcpHost(Host):
         else:
             self.feed(event)
 
-    def owned_blocks(self) -> set[int]:
+    def owned_blocks(self) -> set[BlockIndex]:
         return self.node.own_blocks(self.now()) if self.node is not None else set()
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:

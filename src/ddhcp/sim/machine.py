@@ -8,6 +8,7 @@ from typing import Protocol
 from ..core import events as e
 from ..core.effects import SendDhcp
 from ..dhcp import Message
+from ..primitives.identifiers import BlockIndex
 from .clock import HostClock
 from .engine import Engine
 from .network import Network
@@ -128,7 +129,7 @@ class Host:
         """Receive a datagram from a simulated client."""
         raise NotImplementedError
 
-    def owned_blocks(self) -> set[int]:
+    def owned_blocks(self) -> set[BlockIndex]:
         """Return the address blocks that the node regards as its own; none while it is down."""
         raise NotImplementedError
 

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 
 from ..core.effects import AskRegistry
 from ..core.events import Event, RegistryAnswered
+from ..primitives.identifiers import BlockIndex
 from .engine import Engine
 from .network import Network
 
@@ -52,7 +53,7 @@ class Registry:
         self._engine = engine
         self._network = network
         self._rng = rng
-        self._entries: dict[int, _Session] = {}
+        self._entries: dict[BlockIndex, _Session] = {}
         self._sessions: dict[tuple[int, int], _Session] = {}  # by host and incarnation
 
     def submit(self, host: Requester, request: AskRegistry) -> None:

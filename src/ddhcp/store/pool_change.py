@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Final
 
 from ..core.pool import Pool, PoolError
+from ..primitives.identifiers import BlockIndex
 
 PoolRow = tuple[int, int, int]  # home prefix, prefix length, block size
 MAX_CLOSED: Final = 65536  # the core persists no more claims of other nodes than this
@@ -31,9 +32,9 @@ class BlockKeys:
         """Return the first address of block ``index``."""
         return (self._prefix + index * self._size) & _MAX_ADDRESS
 
-    def index(self, key: int) -> int:
+    def index(self, key: int) -> BlockIndex:
         """Return the index of the block that starts at address ``key``."""
-        return ((key - self._prefix) & _MAX_ADDRESS) // self._size
+        return BlockIndex(((key - self._prefix) & _MAX_ADDRESS) // self._size)
 
 
 @dataclass(slots=True)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import BlockIndex
 from . import constants as c
 from ._errors import DecodeError
 from ._fields import (
@@ -61,7 +62,7 @@ class HandoverMessage:
     won the block in a dispute.
     """
 
-    index: int
+    index: BlockIndex
     promised_s: int
     part: int
     parts: int
@@ -73,7 +74,7 @@ class HandoverMessage:
 class HandoverAck:
     """HANDOVER-ACK: confirms that the leases of address block ``index`` are persisted."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True)
@@ -86,7 +87,7 @@ class Section:
     ``is_yours``: the sender is stopping and transfers the block. ``is_lost``: the receiver won it in a dispute.
     """
 
-    index: int
+    index: BlockIndex
     stream: int
     sequence: int
     leases: tuple[LeaseRecord, ...] = ()
@@ -112,7 +113,7 @@ class Progress:
     lease that was reported as ended.
     """
 
-    index: int
+    index: BlockIndex
     stream: int
     sequence: int
     is_unknown: bool = False
@@ -191,7 +192,7 @@ def _write_handover(m: HandoverMessage) -> Encoded:
     return c.HANDOVER, _IS_GIFT * m.is_gift, fixed, [(_LEASE, _write_lease(lease)) for lease in m.leases]
 
 
-def _read_handover(flags: int, fixed: tuple[int, int, int, int], fields: Fields) -> HandoverMessage:
+def _read_handover(flags: int, fixed: tuple[BlockIndex, int, int, int], fields: Fields) -> HandoverMessage:
     index, promised_s, part, parts = fixed
     if not part < parts:
         raise DecodeError("extension-malformed")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from ..primitives.identifiers import BlockIndex
+
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Header:
@@ -25,7 +27,7 @@ class Header:
 class Claim:
     """An address block's index and claim lifetime in seconds (up to 65535; 0 releases the block)."""
 
-    index: int
+    index: BlockIndex
     timeout_s: int
     reserved: int = 0
 
@@ -41,7 +43,7 @@ class UpdateClaim:
 class Inquire:
     """INQUIRE: declares the intent to claim address blocks. An empty one asks ddhcp nodes to announce their claims."""
 
-    indices: tuple[int, ...]
+    indices: tuple[BlockIndex, ...]
 
 
 @dataclass(slots=True, init=False)

@@ -6,6 +6,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..compat.capabilities import plan_differs
 from ..identity.peer import Peer
 from ..membership.startup_learning import Learning
@@ -42,7 +43,7 @@ class Authority(Component):
 
     # --- blocks -----------------------------------------------------------------------------------
 
-    def state(self, index: int, now: float) -> AuthorityState:
+    def state(self, index: BlockIndex, now: float) -> AuthorityState:
         """Derive what this node may do in a block. This alone decides when a node renews and when it allocates."""
         replicas = self._replica_sets.get(index)
         if replicas is None:
@@ -99,7 +100,7 @@ class Authority(Component):
             return block.expires_at if self._context.has(Safeguard.FENCING) else math.inf
         return block.expires_at - block.clock_stopped_s if block.clock_stopped_s else math.inf
 
-    def ends_at(self, index: int, now: float) -> float:
+    def ends_at(self, index: BlockIndex, now: float) -> float:
         """Return when a block's state ends by time alone, infinity if only a message or a command ends it."""
         state, replicas, block = self.state(index, now), self._replica_sets.get(index), self._table.get(index)
         if replicas is None:
@@ -116,7 +117,7 @@ class Authority(Component):
             return self._claim_ends_at(block)
         return math.inf
 
-    def review(self, index: int, now: float) -> AuthorityState:
+    def review(self, index: BlockIndex, now: float) -> AuthorityState:
         """Derive a stored block's state, and let the index of free addresses follow it."""
         state = self.state(index, now)
         if state is states.NORMAL and not self._leases.is_open(index):
@@ -191,7 +192,7 @@ class Authority(Component):
 
     # --- addresses --------------------------------------------------------------------------------
 
-    def owner_address(self, index: int) -> bytes | None:
+    def owner_address(self, index: BlockIndex) -> bytes | None:
         """Return the server link address of the other node that announces block ``index``, if there is one."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
@@ -274,7 +275,7 @@ class Authority(Component):
         if self._is_unserved(index, now) and self._is_partner_believed(owner, evidence, now):
             self._open(index, [peer for peer in self._peers.partners.values() if not peer.is_down])
 
-    def _is_unserved(self, index: int, now: float) -> bool:
+    def _is_unserved(self, index: BlockIndex, now: float) -> bool:
         if self._leases.has_block(index) or self._is_capped(index, now):
             return False
         if self._learning.is_running and not self._context.absence.is_unconfirmed:
@@ -285,7 +286,7 @@ class Authority(Component):
         )
         return is_unclaimed or (partner is not None and partner.is_unreachable)
 
-    def _open(self, index: int, members: list[Peer]) -> None:
+    def _open(self, index: BlockIndex, members: list[Peer]) -> None:
         replicas = self._replica_sets.create(index)
         for peer in members:
             self._replica_sets.join(replicas, peer.address)
@@ -299,7 +300,7 @@ class Authority(Component):
         """
         return self._peers.has_classic(now) or self._peers.older.are_present(now)
 
-    def _is_capped(self, index: int, now: float) -> bool:
+    def _is_capped(self, index: BlockIndex, now: float) -> bool:
         """Return whether leases in an address block must end before its claim does."""
         context = self._context
         return (
@@ -357,7 +358,7 @@ class Authority(Component):
         is_reserved = self._leases.plan.reservation(address) is not None
         return lease is not None and not is_reserved and not lease.is_pending and lease.since is None
 
-    def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
+    def _replica_limit_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:
             return lease_s
@@ -369,6 +370,6 @@ class Authority(Component):
             return lease_s
         return int(max(0, min(lease_s, block.certain_until - now, self._claims.member_s(now))))
 
-    def required_announcement(self, index: int, lease_s: int, now: float) -> int:
+    def required_announcement(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""
         return self._announcer.required_announcement(index, min(lease_s, LONGEST_GRANT_S), now)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..safeguards import Safeguard
@@ -28,7 +29,7 @@ class ExpiryAgreement(Component):
     def __init__(self, state: State, publisher: Publisher) -> None:
         super().__init__(state)
         self._publisher = publisher
-        self._retry: Timers[int] = Timers()  # by block
+        self._retry: Timers[BlockIndex] = Timers()  # by block
 
     def suspend(self, lease: Lease, how: str) -> None:
         """End a lease at this node. The address stays its client's while a granted lease can run."""
@@ -113,7 +114,7 @@ class ExpiryAgreement(Component):
         if not lease.has_agreed:
             self._publisher.publish(lease.address, REAFFIRM, now)
 
-    def review(self, index: int, now: float) -> None:
+    def review(self, index: BlockIndex, now: float) -> None:
         """Take the next step towards freeing the addresses of all ended bindings of a block."""
         for lease in self._leases.in_block(index):
             if lease.state is KEPT or lease.state is DECLINED:

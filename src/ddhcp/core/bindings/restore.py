@@ -6,6 +6,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
 from ..ownership.own_blocks import OwnBlocks
@@ -33,7 +34,7 @@ class Restorer(Component):
     def restore(self, event: Start, now: float) -> None:
         """Load all address blocks of the pool. Rows outside it stay in the store, in case their subnet returns."""
         pool = self._context.pool
-        rows: dict[int, list[StoredLease]] = {}
+        rows: dict[BlockIndex, list[StoredLease]] = {}
         for row in event.leases:
             rows.setdefault(pool.index_of(row.address), []).append(row)
         claims = {block.index: block for block in event.blocks}
@@ -52,7 +53,7 @@ class Restorer(Component):
 
     def _restore_block(
         self,
-        index: int,
+        index: BlockIndex,
         claim: StoredBlock | None,
         stored: StoredReplicaSet | None,
         rows: list[StoredLease],

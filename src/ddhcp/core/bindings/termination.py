@@ -9,6 +9,7 @@ import logging
 from collections import OrderedDict
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..authority.authority import Authority
 from ..formatting import mac_text
 from ..pool import dotted
@@ -146,7 +147,7 @@ class Termination(Component):
             self._agreement.suspend(lease, "released")
             self._end_early(lease, now, now)
 
-    def require_probes(self, index: int) -> None:
+    def require_probes(self, index: BlockIndex) -> None:
         """Have a block's free addresses probed before use, because clients may keep them beyond their leases."""
         if self._leases.has_block(index):
             self._leases.taint_block(index)

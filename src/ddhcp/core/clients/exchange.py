@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ...dhcp import Message, binding_identity
+from ...primitives.identifiers import BlockIndex
 from ..bindings.eligibility import Applicant
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
@@ -70,10 +71,10 @@ class Exchanges(Component):
         super().__init__(state)
         self._orphans = orphans
         self._policies = policies
-        self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # the latest message, by block and client
+        self._awaiting: dict[BlockIndex, dict[bytes, Exchange]] = {}  # the latest message, by block and client
         self._awaiting_count = 0
 
-    def await_owner(self, index: int, exchange: Exchange) -> None:
+    def await_owner(self, index: BlockIndex, exchange: Exchange) -> None:
         """Suspend a client request until address block ``index`` has an owner."""
         waiting = self._awaiting.setdefault(index, {})
         if exchange.key not in waiting:
@@ -82,14 +83,14 @@ class Exchanges(Component):
             self._awaiting_count += 1
         waiting[exchange.key] = exchange
 
-    def await_adoption(self, index: int, exchange: Exchange, now: float) -> bool:
+    def await_adoption(self, index: BlockIndex, exchange: Exchange, now: float) -> bool:
         """Suspend a client request if block ``index`` is about to be adopted. Returns whether it was suspended."""
         is_orphan = self._orphans.await_owner(index, now)
         if is_orphan:
             self.await_owner(index, exchange)
         return is_orphan
 
-    def take_awaiting(self, index: int) -> list[Exchange]:
+    def take_awaiting(self, index: BlockIndex) -> list[Exchange]:
         """Remove and return the client requests that waited for address block ``index``."""
         waiting = self._awaiting.pop(index, {})
         self._awaiting_count -= len(waiting)

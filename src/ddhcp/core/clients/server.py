@@ -17,6 +17,7 @@ from typing import Final
 
 from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
+from ...primitives.identifiers import BlockIndex
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
@@ -214,7 +215,7 @@ class Server(Component):
         else:
             self._requests.reserved_located(exchange, event, now)
 
-    def block_settled(self, index: int, now: float) -> None:
+    def block_settled(self, index: BlockIndex, now: float) -> None:
         """Resume the client requests that waited for address block ``index`` to get an owner."""
         for exchange in self._exchanges.take_awaiting(index):
             if self._context.stopping:

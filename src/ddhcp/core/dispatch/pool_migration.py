@@ -11,6 +11,7 @@ from collections import OrderedDict
 from dataclasses import replace
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import (
     Claim,
     DecodeError,
@@ -32,7 +33,7 @@ from ..state.limits import remember
 from ..wiring import Components
 from .unauthenticated_peers import UnauthenticatedPeers
 
-_NO_BLOCK: Final = 0xFFFFFFFF
+_NO_BLOCK: Final = BlockIndex(0xFFFFFFFF)
 
 
 class PoolMigration(Component):
@@ -95,7 +96,7 @@ class PoolMigration(Component):
                 self._relayed.answer(peer, now)
 
 
-def _rebase(index: int, theirs: Pool, ours: Pool) -> int:
+def _rebase(index: BlockIndex, theirs: Pool, ours: Pool) -> BlockIndex:
     return ours.index_of(theirs.first_address(index)) if index < theirs.index_limit else _NO_BLOCK
 
 

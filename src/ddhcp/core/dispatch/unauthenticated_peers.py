@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final, TypeVar
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import (
     RELEASE,
     Found,
@@ -85,13 +86,13 @@ class UnauthenticatedPeers(Component):
         )
         return None if is_refused else message
 
-    def _is_protected(self, index: int) -> bool:
+    def _is_protected(self, index: BlockIndex) -> bool:
         """Return whether a node with the swarm key owns address block ``index``."""
         owner = self._authority.owner_address(index)
         is_foreign = owner is not None and self._authenticator.is_trusted(owner)
         return is_foreign or self._table.state(index) is BlockState.OURS
 
-    def _may_claim(self, index: int, is_its_own: bool) -> bool:
+    def _may_claim(self, index: BlockIndex, is_its_own: bool) -> bool:
         """Return whether to process an unauthenticated peer's block claim.
 
         A claim of one of this node's blocks is processed, so that this node objects to it.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..bindings.record_publisher import Publisher
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -156,13 +157,13 @@ class AddressBalancer(Component):
                     return passed
         return passed
 
-    def _unclaimed(self, scope: int, now: float) -> tuple[dict[bytes, int], list[int]]:
+    def _unclaimed(self, scope: int, now: float) -> tuple[dict[bytes, int], list[BlockIndex]]:
         """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's."""
         plan = self._leases.plan
         extents = plan.blocks_of(scope)
         weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS
         offset = self._context.rng.randrange(weight)
-        sample = [index for blocks in extents for index in blocks[offset::weight]]
+        sample = [BlockIndex(index) for blocks in extents for index in blocks[offset::weight]]
         shares: dict[bytes, int] = {}
         claimable = []
         for index in sample:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import math
 
+from ...primitives.identifiers import BlockIndex
 from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -56,7 +57,7 @@ class AddressTakeover(Component):
             return math.inf
         return self._times.recovered_at(replicas, node)
 
-    def _is_kept(self, node: bytes, index: int) -> bool:
+    def _is_kept(self, node: bytes, index: BlockIndex) -> bool:
         """Return whether a former member keeps its free addresses, because it may return alone (rule 10)."""
         peer = self._peers.partners.get(node)
         if peer is None:

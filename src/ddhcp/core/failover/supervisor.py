@@ -7,6 +7,7 @@ import math
 from itertools import islice
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..authority import states
 from ..authority.authority import Authority
 from ..bindings.expiry_agreement import ExpiryAgreement
@@ -46,7 +47,7 @@ class Supervisor(Component):
         self._claim_takeover = claim_takeover
         self._takeover = takeover
         self._balancer = balancer
-        self._review_at: Timers[int] = Timers()
+        self._review_at: Timers[BlockIndex] = Timers()
         self._review_all_at = self._compare_at = self._stop_by = math.inf
         self._reviewed_at = -math.inf
 
@@ -126,7 +127,7 @@ class Supervisor(Component):
                 if not any(peer.is_unreachable for peer in replicas.peers):
                     sets.compare(replicas)
 
-    def is_due(self, index: int, now: float) -> bool:
+    def is_due(self, index: BlockIndex, now: float) -> bool:
         """Return whether the time for a block's next review has come, and the node has yet to wake up."""
         return self._review_at.at(index) <= now
 

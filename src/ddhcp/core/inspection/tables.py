@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator
 
+from ...primitives.identifiers import BlockIndex
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
@@ -27,17 +28,19 @@ LATE_S = 1.0  # grace period before a peer is shown as silent
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
 
 
-def in_order(indices: Collection[int], pool: Pool, first: int, end: int, budget: int) -> tuple[list[int], int]:
+def in_order(
+    indices: Collection[BlockIndex], pool: Pool, first: int, end: int, budget: int
+) -> tuple[list[BlockIndex], int]:
     """Return the pool's blocks among ``indices`` from ``first`` to below ``end``, ascending, in about ``budget`` steps.
 
     The second result is the index to continue with, ``end`` when there are no more.
     """
     if len(indices) <= budget:
         return sorted(index for index in indices if first <= index < end and pool.has_block(index)), end
-    found: list[int] = []
+    found: list[BlockIndex] = []
     for extent in pool.blocks_in(pool.spans):
         blocks = range(max(first, extent.start), min(end, extent.stop))
-        found += [index for index in blocks[:budget] if index in indices]
+        found += [BlockIndex(index) for index in blocks[:budget] if index in indices]
         if len(blocks) > budget:
             return found, blocks[budget]
         budget -= len(blocks)
@@ -126,7 +129,7 @@ class Inspection(Component):
 
     # --- blocks ---------------------------------------------------------------------------------
 
-    def block(self, index: int, now: float) -> BlockView | None:
+    def block(self, index: BlockIndex, now: float) -> BlockView | None:
         """Return a view of address block ``index``, or None if it is free."""
         block = self._table.get(index)
         return self.view_of(block, now) if block is not None else None
@@ -258,10 +261,10 @@ class Inspection(Component):
                 found.append(row)
         return found, following
 
-    def _by_address(self, blocks: Collection[int], first: int) -> tuple[list[int], int | None]:
+    def _by_address(self, blocks: Collection[BlockIndex], first: int) -> tuple[list[BlockIndex], int | None]:
         """Return one page of ``blocks`` in address order from ``first`` on, and where the next page starts."""
         pool = self._context.pool
-        indices: list[int] = []
+        indices: list[BlockIndex] = []
         # Indices wrap around: blocks below the home prefix have the highest.
         for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), 0xFFFFFFFF)):
             if low <= high:
@@ -269,13 +272,13 @@ class Inspection(Component):
                 found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_BLOCKS_SCANNED)
                 indices += found
                 if following < end:
-                    return indices, pool.first_address(following)
+                    return indices, pool.first_address(BlockIndex(following))
         return indices, None
 
-    def _own_in(self, index: int) -> Iterator[StoredLease]:
+    def _own_in(self, index: BlockIndex) -> Iterator[StoredLease]:
         return (lease.stored() for lease in self._leases.in_block(index))
 
-    def _replicated_in(self, index: int) -> list[StoredLease]:
+    def _replicated_in(self, index: BlockIndex) -> list[StoredLease]:
         return [lease.stored() for lease in self._leases.in_block(index) if lease.state in (LEASED, DECLINED)]
 
     def registry(self, now: float) -> RegistryView | None:

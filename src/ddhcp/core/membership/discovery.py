@@ -13,6 +13,7 @@ import math
 from dataclasses import replace
 from itertools import islice
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import (
     MAX_WANTED,
     VERSION,
@@ -113,13 +114,13 @@ class PeerDiscovery(Component):
         if self._is_due(peer, now):
             self.probe(peer.address)
 
-    def probe(self, address: bytes, blocks: tuple[int, ...] = (), *, are_owned: bool = False) -> None:
+    def probe(self, address: bytes, blocks: tuple[BlockIndex, ...] = (), *, are_owned: bool = False) -> None:
         """Unicast a HELLO message that requests a reply, and consent to this node's claims of ``blocks``."""
         self._context.send_extension(
             address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned)
         )
 
-    def verify_claims(self, address: bytes, blocks: tuple[int, ...]) -> None:
+    def verify_claims(self, address: bytes, blocks: tuple[BlockIndex, ...]) -> None:
         """Ask the peer at ``address`` which of these blocks it does not own."""
         self._context.send_extension(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 
@@ -158,7 +159,13 @@ class PeerDiscovery(Component):
             self._answer_at = max(answer_at, self._answered_at + ANSWER_PAUSE_S)
 
     def on_hello(
-        self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_multicast: bool = False
+        self,
+        message: Hello,
+        peer: Peer,
+        now: float,
+        consents: tuple[BlockIndex, ...] = (),
+        *,
+        is_multicast: bool = False,
     ) -> bool:
         """Record a peer's HELLO message and reply if requested. Returns whether the peer is new or has restarted.
 

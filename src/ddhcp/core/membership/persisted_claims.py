@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from itertools import islice
 
+from ...primitives.identifiers import BlockIndex
 from ..effects import ForgetClaim, SaveClaim
 from ..records import StoredClaim
 from ..safeguards import Safeguard
@@ -27,8 +28,8 @@ class PersistedClaims(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._rows: dict[int, tuple[bytes, float]] = {}  # persisted owner and expiry, by block
-        self._stale: dict[int, None] = {}
+        self._rows: dict[BlockIndex, tuple[bytes, float]] = {}  # persisted owner and expiry, by block
+        self._stale: dict[BlockIndex, None] = {}
         self._save_at = math.inf
         self._saved_at = -math.inf
 
@@ -49,7 +50,7 @@ class PersistedClaims(Component):
         """Record that the lease store contains a peer's block claim."""
         self._rows[claim.index] = (claim.owner, claim.closed_until)
 
-    def forget(self, index: int, now: float, *, is_free: bool = False) -> None:
+    def forget(self, index: BlockIndex, now: float, *, is_free: bool = False) -> None:
         """Schedule the deletion of a block's persisted claim; promptly if its owner released it (``is_free``)."""
         if index in self._rows:
             self._stale[index] = None
@@ -103,7 +104,7 @@ class PersistedClaims(Component):
             del self._stale[index]
             self._save(index)
 
-    def _save(self, index: int) -> None:
+    def _save(self, index: BlockIndex) -> None:
         if not self._context.has(Safeguard.CLAIM_MEMORY):
             return
         block = self._table.get(index)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..compat.capabilities import stores_replicas
 from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
@@ -52,30 +53,32 @@ class Placement(Component):
         self.refresh(now)
         return self._ddhcp_nodes.before(place, count, is_eligible)
 
-    def arbiters(self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+    def arbiters(
+        self, index: BlockIndex, count: int, is_eligible: Callable[[bytes], bool], now: float
+    ) -> tuple[bytes, ...]:
         """Return the first ``count`` eligible nodes that arbitrate the claims of address block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
 
     def replica_candidates(
-        self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float
+        self, index: BlockIndex, count: int, is_eligible: Callable[[bytes], bool], now: float
     ) -> tuple[bytes, ...]:
         """Return the first ``count`` eligible nodes to replicate or adopt a block. Adjacent blocks are spread out."""
         place = index * _SPREAD % RING if self._has_common_index(index) else self._place(index)
         return self.first_before(place, count, self._among_sharers(index, is_eligible), now)
 
-    def _has_common_index(self, index: int) -> bool:
+    def _has_common_index(self, index: BlockIndex) -> bool:
         """Return whether all nodes that share the address block have it in the same home prefix (``-N``)."""
         pool = self._context.pool
         first = pool.first_address(index)
         return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())
 
-    def _place(self, index: int) -> int:
+    def _place(self, index: BlockIndex) -> int:
         if self._has_common_index(index):
             return index << self._shift  # as version 0.2 computes it
         pool = self._context.pool
         return pool.first_address(index) // pool.block_size * _SPREAD % RING
 
-    def _among_sharers(self, index: int, is_eligible: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
+    def _among_sharers(self, index: BlockIndex, is_eligible: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
         """Restrict ``is_eligible`` to nodes that have the block in their pool, or may have added it unnoticed."""
         first = self._context.pool.first_address(index)
 
@@ -85,7 +88,9 @@ class Placement(Component):
 
         return counts
 
-    def likely_replicas(self, index: int, owner: bytes, now: float, count: int = REPLICAS_QUERIED) -> tuple[bytes, ...]:
+    def likely_replicas(
+        self, index: BlockIndex, owner: bytes, now: float, count: int = REPLICAS_QUERIED
+    ) -> tuple[bytes, ...]:
         """Return the likely replicas of address block ``index`` other than ``owner``, the most likely first."""
 
         def may_keep(address: bytes) -> bool:
@@ -94,7 +99,7 @@ class Placement(Component):
 
         return self.replica_candidates(index, count, may_keep, now)
 
-    def is_own_share(self, index: int, now: float) -> bool:
+    def is_own_share(self, index: BlockIndex, now: float) -> bool:
         """Return whether the hash ring assigns address block ``index`` to this node, which may claim it first."""
         self.refresh(now)
         first = self._context.pool.first_address(index)
@@ -103,7 +108,7 @@ class Placement(Component):
         sharers = self._among_sharers(index, lambda address: True)
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
-    def between(self, first: int, last: int) -> list[range]:
+    def between(self, first: BlockIndex, last: int) -> list[range]:
         """Return the home prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
         assert self._shared_by is not None
         found: list[range] = []

@@ -13,6 +13,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
+from ...primitives.identifiers import BlockIndex
 from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
@@ -49,7 +50,7 @@ class BlockClaimer(Component):
         self.supply = SpareAddresses(state)
         self._supplies = {0: self.supply}
         self._retries: Timers[int] = Timers()  # by scope
-        self._former: OrderedDict[int, None] = OrderedDict()  # the most recent last
+        self._former: OrderedDict[BlockIndex, None] = OrderedDict()  # the most recent last
         self._not_before = -math.inf  # the link is not expected to work earlier
         self._expedited_at = -math.inf
         self._is_pool_full = False
@@ -73,16 +74,16 @@ class BlockClaimer(Component):
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
         return is_active and not is_bypassed and not self._learning.is_running
 
-    def want(self, index: int, now: float) -> None:
+    def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
         if self._may_claim(now) and self._table.state(index) is BlockState.FREE:
             self._claim_free([index], now)
 
-    def reclaim(self, index: int, now: float) -> None:
+    def reclaim(self, index: BlockIndex, now: float) -> None:
         """Claim an ownerless address block urgently, because this node stores its leases."""
         self.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
 
-    def want_if_available(self, index: int, now: float) -> None:
+    def want_if_available(self, index: BlockIndex, now: float) -> None:
         """Begin claiming a free address block if its arbiters are likely to consent."""
         if len(self._table.claiming) < MAX_CLAIMING and self._arbitration.may_choose(index, now):
             self.want(index, now)
@@ -146,14 +147,14 @@ class BlockClaimer(Component):
 
     # --- selection --------------------------------------------------------------------------------
 
-    def note_former_block(self, index: int) -> None:
+    def note_former_block(self, index: BlockIndex) -> None:
         """Remember an address block that this node no longer owns."""
         remember(self._former, index, None, MAX_FORMER)
 
-    def choose(self, wanted: int, now: float, scope: int = 0) -> list[int]:
+    def choose(self, wanted: int, now: float, scope: int = 0) -> list[BlockIndex]:
         """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
-        chosen: dict[int, None] = {}
+        chosen: dict[BlockIndex, None] = {}
         for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
             if len(chosen) == wanted:
                 break
@@ -162,7 +163,7 @@ class BlockClaimer(Component):
                 chosen[index] = None
         return list(chosen)
 
-    def _candidates(self, scope: int, count: int, now: float) -> Iterator[int]:
+    def _candidates(self, scope: int, count: int, now: float) -> Iterator[BlockIndex]:
         """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(scope)
@@ -170,7 +171,7 @@ class BlockClaimer(Component):
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)
-        share = [part for each in blocks for part in self._placement.between(each[0], each[-1])]
+        share = [part for each in blocks for part in self._placement.between(BlockIndex(each[0]), each[-1])]
         yield from filter(self._is_new, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
         unused = [index for index in drawn if self._is_new(index)]
@@ -179,13 +180,13 @@ class BlockClaimer(Component):
         yield from islice(table.freed, MAX_CANDIDATES)
         yield from drawn
 
-    def _is_new(self, index: int) -> bool:
+    def _is_new(self, index: BlockIndex) -> bool:
         """Return whether an address block has no known former owner."""
         return index not in self._table.freed
 
     # --- begin --------------------------------------------------------------------------------------
 
-    def _claim_free(self, indices: list[int], now: float) -> None:
+    def _claim_free(self, indices: list[BlockIndex], now: float) -> None:
         is_needed = self._demand.total > 0 or not self._table.ours or bool(self._peers.partners)
         blocks = [self._table.apply(index, BlockEvent.WE_INQUIRE) for index in indices]
         self.begin(blocks, now, SOON_GAP_S if is_needed and self._has_listened(now) else math.inf, were_free=True)

@@ -10,6 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
 from ..compat.capabilities import reads_relayed_claims
 from ..compat.classic import classic_refresh_s
@@ -81,7 +82,7 @@ class Announcer(Component):
         self._refreshed_at = -math.inf
         self._failed_at = -math.inf  # time of the last send failure
         self._retry_s = 0.0  # current retry interval
-        self._extensions: dict[int, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
+        self._extensions: dict[BlockIndex, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
         self._last_sent_at = -math.inf
         self._leasing: Block | None = None  # the block that is about to get a lease
         self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
@@ -132,7 +133,7 @@ class Announcer(Component):
         """Return the margin between lease and block claim expiry, which includes clock drift while sending fails."""
         return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
-    def required_announcement(self, index: int, lease_s: int, now: float) -> int:
+    def required_announcement(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return the number of the pending block claim multicast that must precede the ACK of a lease, or 0."""
         if now >= self._waits_until or index not in self._extensions:
             return 0
@@ -198,7 +199,7 @@ class Announcer(Component):
         earlier = self._extensions.get(index, ())
         self._extensions[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
 
-    def _send(self, claims: Sequence[tuple[int, int]], *, durable: bool = True) -> None:
+    def _send(self, claims: Sequence[tuple[BlockIndex, int]], *, durable: bool = True) -> None:
         """Multicast (address block index, timeout in s) pairs in as many packets as needed.
 
         Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
@@ -295,7 +296,7 @@ class Announcer(Component):
 
     # --- releasing blocks -------------------------------------------------------------------------
 
-    def announce_release(self, indices: Sequence[int]) -> None:
+    def announce_release(self, indices: Sequence[BlockIndex]) -> None:
         """Announce that this node has released these address blocks."""
         if self._context.link_up:
             self._send([(index, 0) for index in indices])

@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
@@ -44,10 +45,10 @@ class ClaimArbitration(Component):
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
-        self._granted: dict[int, tuple[bytes, float]] = {}  # by block: the node that has consent, and since when
-        self._verified_at: dict[int, float] = {}  # by block: when that node was last asked about it
+        self._granted: dict[BlockIndex, tuple[bytes, float]] = {}  # by block: the node that has consent, and since when
+        self._verified_at: dict[BlockIndex, float] = {}  # by block: when that node was last asked about it
         self._silent_until: dict[bytes, float] = {}  # arbiters that did not answer
-        self._refused_until: dict[int, float] = {}  # blocks that got no consent
+        self._refused_until: dict[BlockIndex, float] = {}  # blocks that got no consent
 
     def is_cautious(self, now: float) -> bool:
         """Return whether a missing peer restricts which address blocks can be claimed. For status output."""
@@ -64,7 +65,7 @@ class ClaimArbitration(Component):
         is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ddhcp(peer, now)
         return is_running and Peers.active_until(peer, self._context.silence_s) > now
 
-    def _may_arbitrate(self, address: bytes, index: int, now: float) -> bool:
+    def _may_arbitrate(self, address: bytes, index: BlockIndex, now: float) -> bool:
         """Return whether a node may arbitrate claims on an address block.
 
         An unreachable peer stops counting after the exclusion time of the block's subnet.
@@ -75,11 +76,11 @@ class ClaimArbitration(Component):
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
         return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
 
-    def _arbiters_of(self, index: int, now: float) -> tuple[bytes, ...]:
+    def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[bytes, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
         return self._placement.arbiters(index, ARBITERS, lambda address: self._may_arbitrate(address, index, now), now)
 
-    def is_relay_for(self, index: int, requester: Peer, now: float) -> bool:
+    def is_relay_for(self, index: BlockIndex, requester: Peer, now: float) -> bool:
         """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``."""
 
         def is_alive(address: bytes) -> bool:
@@ -92,7 +93,7 @@ class ClaimArbitration(Component):
 
         return self._context.address in self._placement.arbiters(index, ARBITERS, is_alive, now)
 
-    def _required_peers(self, index: int, now: float) -> list[Peer]:
+    def _required_peers(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the peers that must consent before this node owns an address block."""
         arbiters = [
             self._peers.get(address) for address in self._arbiters_of(index, now) if address != self._context.address
@@ -104,7 +105,7 @@ class ClaimArbitration(Component):
 
     # --- requesting consent -----------------------------------------------------------------------
 
-    def may_choose(self, index: int, now: float) -> bool:
+    def may_choose(self, index: BlockIndex, now: float) -> bool:
         """Return whether a claim of a free address block is likely to get the required consent."""
         if not self._requires_consent:
             return True
@@ -115,7 +116,7 @@ class ClaimArbitration(Component):
             self._is_silent(x, now) for x in self._required_peers(index, now)
         )
 
-    def _is_own_share(self, index: int, now: float) -> bool:
+    def _is_own_share(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
         return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
@@ -159,7 +160,7 @@ class ClaimArbitration(Component):
 
     def request_consent(self, blocks: Iterable[Block], now: float) -> None:
         """Request the outstanding consent to this node's claims of these address blocks."""
-        required: dict[tuple[bytes, bool], list[int]] = {}
+        required: dict[tuple[bytes, bool], list[BlockIndex]] = {}
         for block in blocks:
             self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):
@@ -191,7 +192,7 @@ class ClaimArbitration(Component):
 
     # --- giving consent ---------------------------------------------------------------------------
 
-    def has_granted(self, index: int, now: float) -> bool:
+    def has_granted(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node's consent to a peer's claim of an address block is still in force."""
         granted = self._granted.get(index)
         if granted is None:
@@ -202,7 +203,7 @@ class ClaimArbitration(Component):
         self._revoke(index, now)
         return False
 
-    def grant(self, index: int, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
+    def grant(self, index: BlockIndex, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
         """Consent to a peer's claim of an unowned address block and persist that, or return False.
 
         ``was_owner``: the peer has the block's leases, and also asks its former owner.
@@ -229,34 +230,34 @@ class ClaimArbitration(Component):
         """Load a consent to a peer's block claim that this node gave before its restart."""
         self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
-    def _verify_consent(self, index: int, now: float) -> None:
+    def _verify_consent(self, index: BlockIndex, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""
         if self.has_granted(index, now) and now - self._verified_at.get(index, -math.inf) >= CONSENT_RETRY_S / 2:
             self._verified_at[index] = now
             self._discovery.verify_claims(self._granted[index][0], (index,))
 
-    def _verify_unused_consent(self, index: int, now: float) -> None:
+    def _verify_unused_consent(self, index: BlockIndex, now: float) -> None:
         """Query a peer that was allowed to claim a block but has not; that consent could close the block for days."""
         granted = self._granted.get(index)
         if granted is not None and now > max(granted[1], self._verified_at.get(index, 0.0)) + SILENT_S:
             self._verify_consent(index, now)
 
-    def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
+    def note_disclaimed(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""
         if self._granted.get(index, (b"", 0.0))[0] == peer.address:
             self._revoke(index, now)
 
-    def note_claimed(self, index: int) -> None:
+    def note_claimed(self, index: BlockIndex) -> None:
         """Discard this node's consent to a block claim, because a claim has now been announced."""
         self._granted.pop(index, None)
         self._verified_at.pop(index, None)
 
-    def forget_owner(self, index: int, now: float, *, is_free: bool = False) -> None:
+    def forget_owner(self, index: BlockIndex, now: float, *, is_free: bool = False) -> None:
         """Delete an address block's persisted claim unless it records a consent. ``is_free``: the owner released it."""
         if not self.has_granted(index, now):
             self._persisted_claims.forget(index, now, is_free=is_free)
 
-    def _revoke(self, index: int, now: float) -> None:
+    def _revoke(self, index: BlockIndex, now: float) -> None:
         self.note_claimed(index)
         self._persisted_claims.forget(index, now, is_free=True)
 

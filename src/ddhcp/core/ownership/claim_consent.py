@@ -5,6 +5,7 @@ See also ``claim_arbitration.py``.
 
 from __future__ import annotations
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import Hello
 from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
@@ -35,7 +36,9 @@ class ClaimConsent(Component):
         self._relayed = relayed
         self._claims = claims
 
-    def on_hello(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> tuple[int, ...]:
+    def on_hello(
+        self, message: Hello, blocks: tuple[BlockIndex, ...], peer: Peer, now: float
+    ) -> tuple[BlockIndex, ...]:
         """Process the blocks listed in a HELLO message. Returns the blocks to list in the reply."""
         if not message.wants_answer:
             self._on_answer(message, blocks, peer, now)
@@ -44,7 +47,7 @@ class ClaimConsent(Component):
             return tuple(x for x in blocks if self._table.state(x) not in (BlockState.OURS, BlockState.CLAIMING))
         return self._consent_to(blocks, peer, now, are_owned=message.are_owned)
 
-    def _on_answer(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> None:
+    def _on_answer(self, message: Hello, blocks: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:
         """Record that a peer does not own these blocks and, if it was asked to, consents to this node's claims."""
         for index in blocks:
             self._arbitration.note_disclaimed(index, peer, now)
@@ -55,7 +58,9 @@ class ClaimConsent(Component):
             elif index in self._table.ours and self._own_blocks.is_adopted(index):
                 self._table.ours[index].consents |= {peer.address}
 
-    def _consent_to(self, blocks: tuple[int, ...], peer: Peer, now: float, *, are_owned: bool) -> tuple[int, ...]:
+    def _consent_to(
+        self, blocks: tuple[BlockIndex, ...], peer: Peer, now: float, *, are_owned: bool
+    ) -> tuple[BlockIndex, ...]:
         """Return the address blocks that a peer may claim, and send it the owners of the others.
 
         ``are_owned``: the peer owns or owned the blocks and still has their leases.

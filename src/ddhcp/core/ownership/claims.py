@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 
+from ...primitives.identifiers import BlockIndex
 from ..events import RegistryAnswered
 from ..identity.peer import Peer
 from ..state.blocks import Block
@@ -44,7 +45,7 @@ class Claims(Component):
         """Return whether this node may announce a fellow replica's block now; if not, apply for it."""
         return True
 
-    def left_s(self, index: int, now: float) -> float:
+    def left_s(self, index: BlockIndex, now: float) -> float:
         """Return the longest lifetime for which this node may announce a block."""
         return math.inf
 

@@ -14,6 +14,7 @@ import math
 from itertools import islice
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..identity.peer import MAX_PEERS
@@ -44,10 +45,10 @@ class EtcdClaims(Claims):
         self.problem = ""
         self._warning = ""
         self._listed_at: dict[bytes, float] = {}  # when each other node was first seen in the registry
-        self._registered = frozenset[int]()
+        self._registered = frozenset[BlockIndex]()
         self._until = 0.0
-        self._transfers: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
-        self._holders: dict[int, bytes] = {}  # the registered owners of the blocks that were last refused
+        self._transfers: dict[BlockIndex, bytes] = {}  # blocks that are being handed to this node, and by whom
+        self._holders: dict[BlockIndex, bytes] = {}  # the registered owners of the blocks that were last refused
         self._number = 0
         self._ttl_s = 0
         self._requested_at = -math.inf
@@ -70,11 +71,11 @@ class EtcdClaims(Claims):
         if address not in self._context.nodes:
             self._context.nodes |= {address}
 
-    def is_registered(self, index: int, now: float) -> bool:
+    def is_registered(self, index: BlockIndex, now: float) -> bool:
         """Return whether block ``index`` is registered in etcd to this node for long enough to be announced."""
         return self.left_s(index, now) >= MIN_CLAIM_S
 
-    def left_s(self, index: int, now: float) -> float:
+    def left_s(self, index: BlockIndex, now: float) -> float:
         """Return the longest claim lifetime that the etcd entry of address block ``index`` covers."""
         return self._until - now if index in self._registered else 0.0
 
@@ -144,14 +145,14 @@ class EtcdClaims(Claims):
         if self._ttl_s:
             self._send_request(())
 
-    def _send_request(self, wanted: tuple[tuple[int, bytes], ...]) -> None:
+    def _send_request(self, wanted: tuple[tuple[BlockIndex, bytes], ...]) -> None:
         self._number += 1
         free = (index for index in self._registered if self._table.state(index) is BlockState.FREE)
         unwanted = tuple(islice(free, MAX_CHANGES))
         self._registered -= set(unwanted)  # peers may claim them before the reply arrives
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
-    def _wanted(self, now: float) -> list[tuple[int, bytes]]:
+    def _wanted(self, now: float) -> list[tuple[BlockIndex, bytes]]:
         """Return the blocks to register in etcd, each with the address of the node whose entry may be replaced."""
         own = self._context.address
         known = [*self._table.claiming.values(), *self._table.ours.values()]
@@ -162,7 +163,7 @@ class EtcdClaims(Claims):
             if not self.is_registered(index, now)
         ]
 
-    def _member_holding(self, index: int) -> bytes | None:
+    def _member_holding(self, index: BlockIndex) -> bytes | None:
         """Return the replica set member that is registered in etcd for an address block which this node must announce.
 
         It may have lost a race for the announcement, or be this node before a restart.

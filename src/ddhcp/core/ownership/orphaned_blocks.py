@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import math
 
+from ...primitives.identifiers import BlockIndex
 from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -47,9 +48,9 @@ class Orphans(Component):
         super().__init__(state)
         self._placement = placement
         self._claimer = claimer
-        self._adoptions: Timers[int] = Timers()  # scheduled adoptions
-        self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
-        self._backoff_until: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
+        self._adoptions: Timers[BlockIndex] = Timers()  # scheduled adoptions
+        self._awaited: Timers[BlockIndex] = Timers()  # blocks that clients wait for, with timeouts
+        self._backoff_until: dict[BlockIndex, float] = {}  # after such a timeout: until when clients do not wait again
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next take over address blocks whose claim expired, infinity if never."""
@@ -138,19 +139,19 @@ class Orphans(Component):
         wait_s = REPLICA_HEAD_START_S if self._has_replicas_elsewhere(block, now) else 0.0
         self._schedule_adoption(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
-    def _knows_leases(self, index: int, now: float) -> bool:
+    def _knows_leases(self, index: BlockIndex, now: float) -> bool:
         return self._known_until(index) > now
 
-    def _known_until(self, index: int) -> float:
+    def _known_until(self, index: BlockIndex) -> float:
         return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
-    def _has_clients(self, index: int, now: float) -> bool:
+    def _has_clients(self, index: BlockIndex, now: float) -> bool:
         """Return whether an address block has waiting clients or running leases."""
         return index in self._awaited or self._knows_leases(index, now)
 
     # --- adoption order ---------------------------------------------------------------------------
 
-    def rank(self, index: int, now: float) -> int:
+    def rank(self, index: BlockIndex, now: float) -> int:
         """Return how many live ddhcp nodes precede this one in taking over the ownerless address block ``index``."""
         own_address = self._context.address
 
@@ -173,7 +174,7 @@ class Orphans(Component):
         is_active = context.link_up and not context.stopping
         return is_active and context.has(Safeguard.GUARDIAN) and context.config.serves_clients
 
-    def _adopt(self, index: int, now: float) -> None:
+    def _adopt(self, index: BlockIndex, now: float) -> None:
         gap_s = URGENT_GAP_S if self._has_clients(index, now) else math.inf
         self._claimer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, gap_s)
 
@@ -200,7 +201,7 @@ class Orphans(Component):
 
     # --- waiting clients --------------------------------------------------------------------------
 
-    def await_owner(self, index: int, now: float) -> bool:
+    def await_owner(self, index: BlockIndex, now: float) -> bool:
         """Expedite the takeover of an ownerless block that a client needs. Returns whether the client should wait.
 
         If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
@@ -226,7 +227,7 @@ class Orphans(Component):
         is_replicated = owner is not None and owner.is_ddhcp and self._context.is_replicated
         return is_replicated and not self._knows_leases(block.index, now)
 
-    def _has_no_owner(self, index: int, now: float) -> bool:
+    def _has_no_owner(self, index: BlockIndex, now: float) -> bool:
         """Return whether a block is unowned, being adopted, or claimed by a missing node and about to expire."""
         block = self._table.get(index)
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
@@ -238,7 +239,7 @@ class Orphans(Component):
         margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
         return now > block.claim_expires_at - margin_s
 
-    def settle(self, index: int) -> None:
+    def settle(self, index: BlockIndex) -> None:
         """Resume the clients that waited for address block ``index`` to get an owner."""
         if index in self._awaited:
             self._awaited.cancel(index)
@@ -246,7 +247,7 @@ class Orphans(Component):
 
     # --- peers' inquiries -------------------------------------------------------------------------
 
-    def must_adopt_now(self, index: int, peer: Peer, now: float) -> bool:
+    def must_adopt_now(self, index: BlockIndex, peer: Peer, now: float) -> bool:
         """Handle a peer's intent to claim a block that may be ownerless. Returns whether to take it over at once.
 
         A ddhcp peer is adopting the block, so this node backs off. A classic peer treats it as free, and only a claim

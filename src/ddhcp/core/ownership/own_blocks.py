@@ -11,6 +11,7 @@ from __future__ import annotations
 import logging
 import math
 
+from ...primitives.identifiers import BlockIndex
 from ..effects import ForgetBlock
 from ..identity.peer import Peer
 from ..membership.persisted_claims import PersistedClaims
@@ -44,7 +45,7 @@ class OwnBlocks(Component):
         self._announcer = announcer
         self._claimer = claimer
         self._orphans = orphans
-        self.holds: Timers[int] = Timers()  # by held block: when the hold may end
+        self.holds: Timers[BlockIndex] = Timers()  # by held block: when the hold may end
 
     # --- acquiring --------------------------------------------------------------------------------
 
@@ -107,7 +108,7 @@ class OwnBlocks(Component):
         if stored.promised_until <= now and not self._context.has_partner:
             self.hold_adopted(stored.index, now)
 
-    def take_over(self, index: int, now: float) -> None:
+    def take_over(self, index: BlockIndex, now: float) -> None:
         """Own an address block that another replica set member announced; the caller announces it."""
         block = self._table.apply(index, BlockEvent.WE_TAKE_OVER)
         self._orphans.on_claimed(block, now)
@@ -115,28 +116,28 @@ class OwnBlocks(Component):
 
     # --- holding ----------------------------------------------------------------------------------
 
-    def is_adopted(self, index: int) -> bool:
+    def is_adopted(self, index: BlockIndex) -> bool:
         """Return whether a block is held until the required peers consent to its adoption."""
         replicas = self._replica_sets.get(index)
         return replicas is not None and replicas.adopted_at is not None
 
-    def hold(self, index: int, until: float) -> None:
+    def hold(self, index: BlockIndex, until: float) -> None:
         """Hold a block until at least ``until``, when unknown leases in it have expired."""
         until = max(until, self.holds.at(index, until))
         self._replica_sets.set_unknown_leases(index, until)
         self.holds.set(index, until)
 
-    def hold_adopted(self, index: int, now: float) -> None:
+    def hold_adopted(self, index: BlockIndex, now: float) -> None:
         """Hold a block until the required peers have consented to its adoption."""
         self._replica_sets.set_adopted(index, now)
         self.holds.set(index, max(now, self.holds.at(index, now)))
 
-    def lift(self, index: int, now: float) -> None:
+    def lift(self, index: BlockIndex, now: float) -> None:
         """Stop waiting for the unknown leases of a held block, because they have become known."""
         if index in self.holds:
             self.holds.set(index, now)
 
-    def _end_hold(self, index: int) -> None:
+    def _end_hold(self, index: BlockIndex) -> None:
         self.holds.cancel(index)
         self._replica_sets.set_unknown_leases(index, None)
         self._replica_sets.set_adopted(index, None)
@@ -214,7 +215,7 @@ class OwnBlocks(Component):
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
         keep = self._claimer.supply.needed(self._demand.at_home, now)
-        released: list[int] = []
+        released: list[BlockIndex] = []
         for block in reversed(list(self._table.ours.values())):
             if not self._may_release(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
@@ -226,22 +227,22 @@ class OwnBlocks(Component):
                 self._drop(block)
         self._announce_released(released)
 
-    def _may_release(self, index: int) -> bool:
+    def _may_release(self, index: BlockIndex) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
         leases, replicas = self._leases, self._replica_sets.get(index)
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         return is_all_ours and replicas is not None and replicas.is_connected()
 
-    def _has_partner(self, index: int) -> bool:
+    def _has_partner(self, index: BlockIndex) -> bool:
         replicas = self._replica_sets.get(index)
         return replicas is not None and any(peer.partner_address for peer in replicas.peers)
 
-    def _has_hosts(self, index: int) -> bool:
+    def _has_hosts(self, index: BlockIndex) -> bool:
         """Return whether to keep an empty block because reserved hosts have used it and other blocks are free."""
         hosts = self._leases.plan.reserved_in(index)
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
 
-    def _announce_released(self, indices: list[int]) -> None:
+    def _announce_released(self, indices: list[BlockIndex]) -> None:
         """Announce and log the release of these address blocks."""
         if indices:
             self._announcer.announce_release(indices)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...primitives.identifiers import BlockIndex
 from ..membership.claim_sync import ClaimSync
 from ..membership.startup_learning import Learning
 from ..state.blocks import BlockState
@@ -37,7 +38,7 @@ class Ownership(Component):
         pool = self._context.pool
         if pool.block_size == 1:
             for index in (0, pool.home_blocks - 1):
-                self._table.mark_blocked(index)
+                self._table.mark_blocked(BlockIndex(index))
 
     def follow_pool(self) -> None:
         """Make the address blocks of added subnets available for claiming."""
@@ -46,12 +47,12 @@ class Ownership(Component):
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def is_unowned(self, index: int, now: float) -> bool:
+    def is_unowned(self, index: BlockIndex, now: float) -> bool:
         """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
         is_receiving = self._context.link_up and not self._learning.is_running and self._claims.is_defended_by_peers
         return is_receiving and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
-    def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
+    def find_owner(self, index: BlockIndex, now: float, *, is_needed: bool) -> None:
         """Start claiming a block so that its unknown owner objects; without etcd, only if the block ``is_needed``."""
         if is_needed or not self._claims.is_defended_by_peers:
             self._claimer.want(index, now)

@@ -10,6 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -85,12 +86,12 @@ class PeerClaims(Component):
 
     # --- inquiries ----------------------------------------------------------------------------------
 
-    def on_inquire(self, peer: Peer, indices: tuple[int, ...], now: float) -> None:
+    def on_inquire(self, peer: Peer, indices: tuple[BlockIndex, ...], now: float) -> None:
         """Handle an INQUIRE, in which a peer announces its intent to claim these address blocks."""
         self._relayed.on_inquired(indices, peer, now)
         self.on_wanted(peer, indices, now)
 
-    def on_wanted(self, peer: Peer, indices: Iterable[int], now: float) -> None:
+    def on_wanted(self, peer: Peer, indices: Iterable[BlockIndex], now: float) -> None:
         """Record a peer's intent to claim address blocks, and object for those that this node owns."""
         stronger = self._context.outranks_us(peer.node_id, peer.address)
         event = BlockEvent.INQUIRED_BY_STRONGER if stronger else BlockEvent.INQUIRED_BY_WEAKER
@@ -107,11 +108,11 @@ class PeerClaims(Component):
             self._announcer.unicast_claims(claims[:CLAIMS_PER_MESSAGE], peer, now)
         self._claimer.ensure_supply(now)
 
-    def _is_tracked(self, index: int, peer: Peer) -> bool:
+    def _is_tracked(self, index: BlockIndex, peer: Peer) -> bool:
         """Return whether to track an address block that a peer names. A reload may add the peer's subnets here."""
         return self._context.pool.has_block(index) or (has_subnets(peer) and self._table.has_room_for(index))
 
-    def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
+    def _inquired(self, index: BlockIndex, event: BlockEvent, peer: Peer, now: float) -> Block:
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
@@ -165,7 +166,7 @@ class PeerClaims(Component):
             self._activity.on_indirect_claim(peer.address, peer.node_id, now + claim_s, now)
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
-    def on_claim_confirmed(self, index: int) -> None:
+    def on_claim_confirmed(self, index: BlockIndex) -> None:
         """Reclaim a block without consent after a clock jump, because a replica reports that the claim never lapsed."""
         if index in self._table.claiming:
             self._table.claiming[index].is_forfeited = False
@@ -239,12 +240,12 @@ class PeerClaims(Component):
             self._replica_sets.note_contender(replicas, rival)
             self._own_blocks.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
-    def _free(self, index: int, now: float) -> None:
+    def _free(self, index: BlockIndex, now: float) -> None:
         """Mark an address block as free because its owner has released it."""
         self._table.apply(index, BlockEvent.RELEASED)
         self._arbitration.forget_owner(index, now, is_free=True)
 
-    def _on_released(self, index: int, peer: Peer, now: float) -> None:
+    def _on_released(self, index: BlockIndex, peer: Peer, now: float) -> None:
         block = self._table.get(index)
         if block is None:
             return
@@ -289,7 +290,7 @@ class PeerClaims(Component):
                 # This node owned the block before it lost its store, so unknown leases may run in it.
                 self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
-    def refused(self, index: int, owner_id: bytes, owner: bytes, now: float) -> None:
+    def refused(self, index: BlockIndex, owner_id: bytes, owner: bytes, now: float) -> None:
         """Record that the etcd registry lists another owner for an address block that this node claims or owns."""
         block = self._table.get(index)
         claim = HeardClaim(index, self._context.config.block_timeout_s, owner_id, owner)

@@ -9,6 +9,7 @@ import math
 from collections.abc import Iterable
 from itertools import islice
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import HeardClaim, Redirect
 from ..compat.capabilities import follows_redirects
 from ..identity.peer import Peer
@@ -72,7 +73,7 @@ class RelayedClaims(Component):
 
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
 
-    def on_inquired(self, indices: Iterable[int], peer: Peer, now: float) -> None:
+    def on_inquired(self, indices: Iterable[BlockIndex], peer: Peer, now: float) -> None:
         """Send a peer the known claims of the blocks that it wants to claim, as it may not reach their owners."""
         blocks = (self._table.get(index) for index in indices)
         self.send([block for block in blocks if block is not None and self._must_relay(peer, block, now)], peer, now)

@@ -6,6 +6,7 @@ import math
 from collections import OrderedDict, deque
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
 
@@ -41,7 +42,7 @@ class Channel:
 
     def __init__(self, peer: Peer, base: int, now: float) -> None:
         self.peer = peer
-        self.updates: OrderedDict[int, Update] = OrderedDict()
+        self.updates: OrderedDict[BlockIndex, Update] = OrderedDict()
         self.renewed: dict[int, None] = {}
         self.renewals_at = math.inf
         self.in_flight: deque[list[BlockSection]] = deque()
@@ -60,7 +61,7 @@ class Channel:
         self.acknowledged_at = -math.inf
         self._early: dict[int, list[BlockSection]] = {}
 
-    def update(self, index: int) -> Update:
+    def update(self, index: BlockIndex) -> Update:
         """Return the pending replication update of an address block, creating it if necessary."""
         update = self.updates.get(index)
         if update is None:

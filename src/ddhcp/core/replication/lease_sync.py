@@ -10,6 +10,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
@@ -90,7 +91,7 @@ class Channels(Component):
         """Return whether a peer is a failover partner or shares a replica set with this node."""
         return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
 
-    def update(self, peer: Peer, index: int, now: float) -> Update:
+    def update(self, peer: Peer, index: BlockIndex, now: float) -> Update:
         """Queue a block's replication update for the next wake-up, so that a batch of requests shares packets."""
         channel = self.to(peer, now)
         if not channel.updates and not peer.is_unreachable:

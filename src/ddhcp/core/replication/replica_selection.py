@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm.sync import MAX_MEMBERS
 from ..compat.capabilities import joins_replica_sets
 from ..identity.peer import Peer
@@ -129,10 +130,10 @@ class ReplicaSelector(Component):
             return False
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 
-    def _can_store(self, peer: Peer, index: int) -> bool:
+    def _can_store(self, peer: Peer, index: BlockIndex) -> bool:
         return joins_replica_sets(peer) and not peer.is_down and peer.knows(self._context.pool.first_address(index))
 
-    def _serves(self, peer: Peer, index: int) -> bool:
+    def _serves(self, peer: Peer, index: BlockIndex) -> bool:
         first = self._context.pool.first_address(index)
         return any(peer.serves(x) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET))
 

@@ -6,6 +6,7 @@ import math
 import zlib
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
 from ...swarm.identity import ENVELOPE_OVERHEAD
@@ -120,7 +121,7 @@ class Encoder(Component):
         record.relay_info, record.fqdn_flags = lease.relay_info[:_MAX_TEXT], lease.fqdn_flags
         return record
 
-    def digest(self, index: int) -> int:
+    def digest(self, index: BlockIndex) -> int:
         """Return a checksum of a block's lease records. It leaves out expiry times, which differ from node to node."""
         leases, parts = self._leases, []
         for address in leases.recorded(index):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
@@ -44,7 +45,7 @@ class SyncReceiver(Component):
         self._encoder = encoder
         self._data_loss = data_loss
         self._merge_record = merge
-        self._left: dict[int, tuple[int, int]] = {}  # by block: the epoch, and this node's last rank
+        self._left: dict[BlockIndex, tuple[int, int]] = {}  # by block: the epoch, and this node's last rank
         self.capacity = MAX_STORED_ADDRESSES
 
     def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
@@ -65,7 +66,7 @@ class SyncReceiver(Component):
             elif section.asks or section.records:
                 self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
 
-    def _decline(self, index: int, section: BlockSection, peer: Peer, now: float) -> None:
+    def _decline(self, index: BlockIndex, section: BlockSection, peer: Peer, now: float) -> None:
         """Tell a peer that this node is not in its replica set. The block's owner sends the superseding set instead."""
         is_listed = any(node == self._context.address and state != DOWN for node, _, state, _ in section.members)
         if index in self._table.ours:
@@ -73,7 +74,7 @@ class SyncReceiver(Component):
         elif is_listed:
             self._channels.update(peer, index, now).gone_epoch = section.epoch
 
-    def _on_gone(self, index: int, epoch: int, peer: Peer, now: float) -> None:
+    def _on_gone(self, index: BlockIndex, epoch: int, peer: Peer, now: float) -> None:
         """Handle a replica that has left the replica set, refuses to join it, or has released the block."""
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
@@ -83,7 +84,7 @@ class SyncReceiver(Component):
         else:
             self._drop(replicas)
 
-    def _is_needed(self, index: int) -> bool:
+    def _is_needed(self, index: BlockIndex) -> bool:
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
     def _is_superseded(self, replicas: ReplicaSet, peer: Peer) -> bool:
@@ -94,7 +95,7 @@ class SyncReceiver(Component):
         is_claimed = owner != peer.address and replicas.is_represented_by(owner) and not replicas.has_live(peer.address)
         return not is_claimed and not self._is_needed(replicas.index)
 
-    def _merge_set(self, index: int, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
+    def _merge_set(self, index: BlockIndex, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
         """Merge the replica set in a replication message. Returns None if this node does not store that set.
 
         Of two sets for one block, one that is neither claimed nor in use gives way. Otherwise they merge.
@@ -136,7 +137,7 @@ class SyncReceiver(Component):
                 sets.refound(replicas, section.epoch, self._node(section.founder))
             sets.resynchronise(replicas, now)
 
-    def _join(self, index: int, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
+    def _join(self, index: BlockIndex, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
         """Begin to store an address block's leases as a replica."""
         sets, pool = self._replica_sets, self._context.pool
         members = tuple(self._member(member, now) for member in section.members)

@@ -13,6 +13,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm import LookupMessage
 from ..compat.capabilities import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
@@ -49,7 +50,7 @@ class ClientDirectory(Component):
         self._restarts = 0  # peer restarts seen
         self._started: set[bytes] = set()  # nodes with an empty directory, for the next pass over the own blocks
         self._refilled: set[bytes] = set()  # those of the current pass
-        self._blocks_left: list[int] = []
+        self._blocks_left: list[BlockIndex] = []
         self._refill_at = math.inf
 
     def is_needed(self) -> bool:

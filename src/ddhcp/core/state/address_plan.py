@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp.constants import OPT_ROUTER
+from ...primitives.identifiers import BlockIndex
 from ..address_set import AddressSet, Span
 from ..compat.older_versions import plan_digest
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
@@ -51,7 +52,7 @@ class AddressPlan:
         self._skips_edges = pool.block_size > 1  # old clients refuse addresses that end in .0 or .255
         self._reserved = {r.address: r for r in policy.reservations if r.address is not None}
         self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
-        self._excepted: dict[int, list[int]] = {}  # the addresses of both, by block
+        self._excepted: dict[BlockIndex, list[int]] = {}  # the addresses of both, by block
         for address in sorted({*self._reserved, *self._infrastructure}):
             self._excepted.setdefault(pool.index_of(address), []).append(address)
         ranges = self._common_ranges(self.prefix)
@@ -191,7 +192,7 @@ class AddressPlan:
         _, last, scope = self._segments[at]
         return scope if address <= last else None
 
-    def scopes_in(self, index: int) -> tuple[int, ...]:
+    def scopes_in(self, index: BlockIndex) -> tuple[int, ...]:
         """Return the scopes that have addresses in block ``index``."""
         first = self.pool.first_address(index)
         start = max(0, bisect_right(self._firsts, first) - 1)
@@ -215,7 +216,7 @@ class AddressPlan:
         spans = self._dynamic_spans[scope]
         return spans[0][0] if spans else self.network_of(scope).prefix
 
-    def is_useful(self, index: int, scope: int) -> bool:
+    def is_useful(self, index: BlockIndex, scope: int) -> bool:
         """Return whether block ``index`` overlaps the dynamic ranges of a scope."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
@@ -238,11 +239,11 @@ class AddressPlan:
         """Return the reservation of an address, if any."""
         return self._reserved.get(address)
 
-    def reserved_in(self, index: int) -> list[int]:
+    def reserved_in(self, index: BlockIndex) -> list[int]:
         """Return the reserved addresses of block ``index``."""
         return [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
-    def dynamic_addresses(self, index: int) -> dict[int, None]:
+    def dynamic_addresses(self, index: BlockIndex) -> dict[int, None]:
         """Return the dynamically leasable addresses of block ``index``, ascending."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...primitives.identifiers import BlockIndex
 from .lease import Lease
 from .subnet_leases import SubnetLeases
 
@@ -22,7 +23,7 @@ class BlockLeases:
         "is_own", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
-    def __init__(self, index: int, first: int, size: int, founder: bytes) -> None:
+    def __init__(self, index: BlockIndex, first: int, size: int, founder: bytes) -> None:
         self.index = index
         self.first = first
         self.bindings: list[Lease | None] = [None] * size

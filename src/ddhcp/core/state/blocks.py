@@ -10,6 +10,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from ...primitives.identifiers import BlockIndex
 from ..errors import require
 from ..pool import Pool
 from .limits import remember
@@ -159,7 +160,7 @@ class Block:
     ``objected_at``, ``objection_wait_s``: the backoff of objections to weaker claims.
     """
 
-    index: int
+    index: BlockIndex
     state: BlockState = BlockState.FREE
     expires_at: float = 0.0
 
@@ -224,26 +225,26 @@ class FreeBlocks:
 
     __slots__ = ("_pool", "_taken")
 
-    def __init__(self, pool: Pool, taken: Iterable[int] = ()) -> None:
+    def __init__(self, pool: Pool, taken: Iterable[BlockIndex] = ()) -> None:
         self._pool = pool
         self._taken = {index for index in taken if pool.has_block(index)}
 
     def __len__(self) -> int:
         return self._pool.block_count - len(self._taken)
 
-    def __contains__(self, index: int) -> bool:
+    def __contains__(self, index: BlockIndex) -> bool:
         return index not in self._taken and self._pool.has_block(index)
 
-    def discard(self, index: int) -> None:
+    def discard(self, index: BlockIndex) -> None:
         """Mark an address block as taken."""
         if self._pool.has_block(index):
             self._taken.add(index)
 
-    def add(self, index: int) -> None:
+    def add(self, index: BlockIndex) -> None:
         """Mark an address block as free."""
         self._taken.discard(index)
 
-    def sample(self, rng: random.Random, wanted: int, ranges: list[range]) -> list[int]:
+    def sample(self, rng: random.Random, wanted: int, ranges: list[range]) -> list[BlockIndex]:
         """Draw up to ``wanted`` different free address blocks from ``ranges``, and at least one if there is any."""
         size = sum(map(len, ranges))
         drawn = [_nth(ranges, position) for position in rng.sample(range(size), min(size, wanted))]
@@ -252,15 +253,15 @@ class FreeBlocks:
             return found
         if len(found) >= min(wanted, 3 + wanted // _SCAN_BELOW):
             return found
-        found = [index for blocks in ranges for index in blocks if index not in self._taken]
+        found = [BlockIndex(index) for blocks in ranges for index in blocks if index not in self._taken]
         return rng.sample(found, min(len(found), wanted))
 
 
-def _nth(ranges: list[range], position: int) -> int:
+def _nth(ranges: list[range], position: int) -> BlockIndex:
     """Return the element at ``position`` of the concatenated ranges of address block indices."""
     for each in ranges:
         if position < len(each):
-            return each[position]
+            return BlockIndex(each[position])
         position -= len(each)
     raise IndexError(position)
 
@@ -270,43 +271,43 @@ class BlockTable:
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
-        self.known: dict[int, Block] = {}
+        self.known: dict[BlockIndex, Block] = {}
         self.free = FreeBlocks(pool)
-        self.ours: dict[int, Block] = {}
-        self.claiming: dict[int, Block] = {}
-        self.changed: list[int] = []  # blocks with another state or owner
+        self.ours: dict[BlockIndex, Block] = {}
+        self.claiming: dict[BlockIndex, Block] = {}
+        self.changed: list[BlockIndex] = []  # blocks with another state or owner
         self.counts = [0] * len(BlockState)
-        self.freed: OrderedDict[int, None] = OrderedDict()  # previously owned FREE blocks, oldest first
+        self.freed: OrderedDict[BlockIndex, None] = OrderedDict()  # previously owned FREE blocks, oldest first
         self.claims_of: dict[bytes, int] = {}  # how many blocks are CLAIMED by the node at each address
         # Heap of (expiry, index). A refresh leaves the old entry, which is requeued when it surfaces.
-        self._timeouts: list[tuple[float, int]] = []
-        self._queued_at: dict[int, float] = {}
+        self._timeouts: list[tuple[float, BlockIndex]] = []
+        self._queued_at: dict[BlockIndex, float] = {}
 
     def grow(self, pool: Pool) -> None:
         """Switch to a pool that has more address blocks."""
         self.pool = pool
         self.free = FreeBlocks(pool, self.known)
 
-    def has_room_for(self, index: int) -> bool:
+    def has_room_for(self, index: BlockIndex) -> bool:
         """Return whether an address block outside the pool can be tracked."""
         outside = len(self.known) + len(self.free) - self.pool.block_count
         return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
 
-    def get(self, index: int) -> Block | None:
+    def get(self, index: BlockIndex) -> Block | None:
         """Return the entry of address block ``index``, or None if it is FREE."""
         return self.known.get(index)
 
-    def state(self, index: int) -> BlockState:
+    def state(self, index: BlockIndex) -> BlockState:
         """Return the state of address block ``index``."""
         block = self.known.get(index)
         return block.state if block is not None else BlockState.FREE
 
-    def mark_blocked(self, index: int) -> None:
+    def mark_blocked(self, index: BlockIndex) -> None:
         """Mark an address block of the pool as never to be used (state BLOCKED)."""
         block = Block(index)
         self._enter(block, BlockState.BLOCKED)
 
-    def apply(self, index: int, event: BlockEvent) -> Block:
+    def apply(self, index: BlockIndex, event: BlockEvent) -> Block:
         """Apply a state machine event to a block and return the block. Raises KeyError for an invalid event."""
         block = self.known.get(index) or Block(index)
         state = TRANSITIONS[block.state, event]
@@ -318,7 +319,7 @@ class BlockTable:
             self.changed.append(index)
         return block
 
-    def take_changed(self) -> list[int]:
+    def take_changed(self) -> list[BlockIndex]:
         """Return the address blocks whose state or owner changed since the last call."""
         changed, self.changed = self.changed, []
         return changed

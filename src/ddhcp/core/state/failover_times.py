@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from .blocks import DRIFT
 from .context import Context
 from .lease import SELF, Lease
@@ -32,7 +33,7 @@ class FailoverTimes:
         self._context = context
         self._leases = leases
 
-    def lease_s(self, index: int) -> int:
+    def lease_s(self, index: BlockIndex) -> int:
         """Return the default lease time in an address block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
         longest_s = 0
@@ -41,7 +42,7 @@ class FailoverTimes:
             longest_s = max(longest_s, (subnet.profile.lease_time_s if subnet is not None else 0) or default_s)
         return longest_s or default_s
 
-    def longest_s(self, index: int) -> int:
+    def longest_s(self, index: BlockIndex) -> int:
         """Return the longest lease that a client without a reserved address can get in a block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
         return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (0,))
@@ -76,6 +77,6 @@ class FailoverTimes:
             own.lost_at is None or own.is_cleared or now > own.lost_at + with_margin_s(self.longest_s(replicas.index))
         )
 
-    def lead_s(self, index: int) -> float:
+    def lead_s(self, index: BlockIndex) -> float:
         """Return how long a lease can last that no other replica set member has stored."""
         return with_margin_s(min(self._context.config.lead_time_s, self.longest_s(index)))

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Set
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -28,7 +29,7 @@ class FreeAddresses:
         self.plan = plan
         self._pool = plan.pool
         self._subnets = [SubnetLeases(scope) for scope in range(plan.scope_count)]
-        self._blocks: dict[int, BlockLeases] = {}
+        self._blocks: dict[BlockIndex, BlockLeases] = {}
         self._blocked: set[int] = set()
         self._tainted: set[int] = set()
         self.changed_scopes: dict[int, None] = {}
@@ -95,7 +96,7 @@ class FreeAddresses:
             block.free_elsewhere = block.free_elsewhere or {}
         self.changed_scopes[subnet.scope] = None
 
-    def set_open(self, index: int, is_open: bool) -> None:
+    def set_open(self, index: BlockIndex, is_open: bool) -> None:
         """Set whether this node's free addresses in a block are counted and offered."""
         block = self._blocks[index]
         if is_open != block.is_open:
@@ -117,7 +118,7 @@ class FreeAddresses:
         """Have an address probed before it is offered again."""
         self._tainted.add(address)
 
-    def taint_block(self, index: int) -> None:
+    def taint_block(self, index: BlockIndex) -> None:
         """Have this node's free addresses in a block probed for conflicts before they are offered."""
         self._tainted.update(self._blocks[index].free)
 
@@ -156,7 +157,7 @@ class FreeAddresses:
         """Return the addresses excluded from allocation, such as those of routers."""
         return self._blocked
 
-    def is_open(self, index: int) -> bool:
+    def is_open(self, index: BlockIndex) -> bool:
         """Return whether this node allocates in a stored address block."""
         return self._blocks[index].is_open
 
@@ -178,7 +179,7 @@ class FreeAddresses:
         """Return how many free addresses of a scope another node holds in the stored blocks."""
         return self._subnets[scope].free_elsewhere.get(node, 0)
 
-    def free_without_block(self, index: int) -> int:
+    def free_without_block(self, index: BlockIndex) -> int:
         """Return how many free addresses would remain without a block, in the scope that depends on it most."""
         block = self._blocks[index]
         subnets = [self._subnet_of(block, address) for address in block.free]
@@ -186,11 +187,11 @@ class FreeAddresses:
             (subnet.free_count - subnet.with_free.get(index, 0) for subnet in subnets), default=self._pool.address_count
         )
 
-    def blocks_with_free(self, scope: int) -> list[int]:
+    def blocks_with_free(self, scope: int) -> list[BlockIndex]:
         """Return the blocks in which this node can allocate addresses of a scope, in the order of use."""
         return list(self._subnets[scope].with_free)
 
-    def free_in_block(self, index: int, scope: int) -> Collection[int]:
+    def free_in_block(self, index: BlockIndex, scope: int) -> Collection[int]:
         """Return this node's free addresses of a scope in one block, in the order of use."""
         block = self._blocks[index]
         return block.free if block.subnet is not None else [x for x in block.free if self.plan.scope_at(x) == scope]
@@ -226,11 +227,11 @@ class FreeAddresses:
         block = self._block_at(address)
         return block.allocators[address - block.first]
 
-    def allocators(self, index: int) -> list[bytes]:
+    def allocators(self, index: BlockIndex) -> list[bytes]:
         """Return the nodes that may assign a block's addresses, each once."""
         return list(dict.fromkeys(self._blocks[index].allocators))
 
-    def unbound_at(self, index: int, node: bytes) -> list[int]:
+    def unbound_at(self, index: BlockIndex, node: bytes) -> list[int]:
         """Return the unbound addresses of a block that ``node`` may assign, including excluded and reserved ones."""
         block = self._blocks[index]
         return [

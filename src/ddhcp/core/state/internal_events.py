@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...dhcp import Message
+from ...primitives.identifiers import BlockIndex
 from ...swarm.sync import BlockSection
 from ..identity.peer import Peer
 
@@ -21,14 +22,14 @@ class AddressesFree:
 class BlockSettled:
     """The wait for address block ``index`` is over: it has an owner again, or will not get one soon."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True)
 class UnknownLeasesExpired:
     """Any lease that a former owner granted in address block ``index`` has expired."""
 
-    index: int
+    index: BlockIndex
 
 
 @dataclass(slots=True)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..errors import require
 from ..records import StoredLease
 from .address_plan import AddressPlan
@@ -52,8 +53,8 @@ class LeaseTable(FreeAddresses):
         self._displaced: dict[int, Lease] = {}  # by offered address: its last client
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
-        self.own_indices: set[int] = set()
-        self.replica_indices: set[int] = set()
+        self.own_indices: set[BlockIndex] = set()
+        self.replica_indices: set[BlockIndex] = set()
         self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
 
     def __len__(self) -> int:
@@ -102,7 +103,7 @@ class LeaseTable(FreeAddresses):
 
     # --- blocks ---------------------------------------------------------------------------------
 
-    def add_block(self, index: int, founder: bytes) -> None:
+    def add_block(self, index: BlockIndex, founder: bytes) -> None:
         """Begin to store a block, with all addresses free and assignable by the node ``founder``."""
         require(index not in self._blocks, "a block is stored once")
         block = self._blocks[index] = BlockLeases(
@@ -113,7 +114,7 @@ class LeaseTable(FreeAddresses):
         if not self._is_restoring:
             self._index_block(block)
 
-    def drop_block(self, index: int) -> list[int]:
+    def drop_block(self, index: BlockIndex) -> list[int]:
         """Forget an address block. Returns the addresses that had a record."""
         block = self._blocks[index]
         for lease in block.leases():
@@ -124,7 +125,7 @@ class LeaseTable(FreeAddresses):
         del self._blocks[index]
         return block.recorded()
 
-    def set_own(self, index: int, is_own: bool) -> None:
+    def set_own(self, index: BlockIndex, is_own: bool) -> None:
         """Record whether this node announces an address block."""
         block = self._blocks[index]
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
@@ -133,26 +134,26 @@ class LeaseTable(FreeAddresses):
         block.is_own = is_own
         self._tally_block(block, 1)
 
-    def set_founder(self, index: int, founder: bytes) -> None:
+    def set_founder(self, index: BlockIndex, founder: bytes) -> None:
         """Let the node ``founder`` assign those addresses of a block that have no lease record."""
         for address in self._blocks[index].addresses():
             if not self.generation(address):
                 self.set_version(address, 0, founder)
 
-    def has_block(self, index: int) -> bool:
+    def has_block(self, index: BlockIndex) -> bool:
         """Return whether this node stores an address block."""
         return index in self._blocks
 
-    def is_own(self, index: int) -> bool:
+    def is_own(self, index: BlockIndex) -> bool:
         """Return whether this node announces an address block, or is reclaiming it."""
         return index in self.own_indices
 
-    def in_block(self, index: int) -> list[Lease]:
+    def in_block(self, index: BlockIndex) -> list[Lease]:
         """Return the latest bindings of an address block, of any state."""
         block = self._blocks.get(index)
         return block.leases() if block is not None else []
 
-    def recorded(self, index: int) -> list[int]:
+    def recorded(self, index: BlockIndex) -> list[int]:
         """Return the addresses of a stored block that have a lease record."""
         return self._blocks[index].recorded()
 
@@ -172,21 +173,21 @@ class LeaseTable(FreeAddresses):
         """Return how many addresses of a scope this node has offered."""
         return len(self._subnets[scope].offers)
 
-    def usage(self, index: int) -> tuple[int, int]:
+    def usage(self, index: BlockIndex) -> tuple[int, int]:
         """Return the numbers of offered and leased addresses in a stored block."""
         block = self._blocks[index]
         return block.offered, block.leased
 
-    def is_unused(self, index: int) -> bool:
+    def is_unused(self, index: BlockIndex) -> bool:
         """Return whether a stored address block has neither offers nor bindings."""
         return not self._blocks[index].taken
 
-    def has_bindings(self, index: int) -> bool:
+    def has_bindings(self, index: BlockIndex) -> bool:
         """Return whether a stored block has leased, ended but not yet freed, or declined addresses."""
         block = self._blocks[index]
         return block.taken > block.offered
 
-    def is_vacant(self, index: int) -> bool:
+    def is_vacant(self, index: BlockIndex) -> bool:
         """Return whether all addresses of a stored block are free, and assignable by the same node."""
         return self.is_unused(index) and len(self.allocators(index)) == 1
 
@@ -403,7 +404,7 @@ class LeaseTable(FreeAddresses):
         """Postpone indexing free addresses until :meth:`end_restoring`: most stored blocks have none."""
         self._is_restoring = True
 
-    def restore(self, index: int, rows: list[StoredLease], leases: list[Lease]) -> None:
+    def restore(self, index: BlockIndex, rows: list[StoredLease], leases: list[Lease]) -> None:
         """Load the stored rows of an address block and their bindings, at a fraction of the cost of :meth:`bind`."""
         block = self._blocks[index]
         for row in rows:
@@ -459,7 +460,7 @@ class LeaseTable(FreeAddresses):
             lease.expires_at = until
             self._expiries.add(lease)
 
-    def close_proposals(self, index: int) -> None:
+    def close_proposals(self, index: BlockIndex) -> None:
         """Discard the replicas' collected agreements to end bindings in an address block."""
         for lease in self.in_block(index):
             lease.agreed_by = None

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
 from ..errors import require
@@ -37,7 +38,7 @@ class ReplicaSet:
         "uncompared", "unknown_leases_until",
     )  # fmt: skip
 
-    def __init__(self, index: int, epoch: int, founder: bytes) -> None:
+    def __init__(self, index: BlockIndex, epoch: int, founder: bytes) -> None:
         self.index = index
         self.epoch = epoch  # 0 until a member has claimed the block
         self.founder = founder
@@ -113,13 +114,13 @@ class ReplicaSets:
         self._context = context
         self._leases = leases
         self._peers = peers
-        self._sets: dict[int, ReplicaSet] = {}
-        self._by_peer: dict[bytes, dict[int, ReplicaSet]] = {}
-        self.to_send: dict[int, None] = {}
-        self.to_compare: dict[int, None] = {}
-        self.to_review: dict[int, None] = {}
+        self._sets: dict[BlockIndex, ReplicaSet] = {}
+        self._by_peer: dict[bytes, dict[BlockIndex, ReplicaSet]] = {}
+        self.to_send: dict[BlockIndex, None] = {}
+        self.to_compare: dict[BlockIndex, None] = {}
+        self.to_review: dict[BlockIndex, None] = {}
 
-    def get(self, index: int) -> ReplicaSet | None:
+    def get(self, index: BlockIndex) -> ReplicaSet | None:
         """Return the replica set of address block ``index``, None if this node does not store the block."""
         return self._sets.get(index)
 
@@ -136,7 +137,7 @@ class ReplicaSets:
         shared = self._by_peer.get(node)
         return () if shared is None else shared.values()
 
-    def is_shared(self, index: int) -> bool:
+    def is_shared(self, index: BlockIndex) -> bool:
         """Return whether another node stores address block ``index`` with this one."""
         found = self._sets.get(index)
         return found is not None and bool(found.peers)
@@ -188,13 +189,13 @@ class ReplicaSets:
         self.save(replicas)
         return replicas
 
-    def create(self, index: int) -> ReplicaSet:
+    def create(self, index: BlockIndex) -> ReplicaSet:
         """Create the replica set of an unclaimed block, in which no node assigns free addresses."""
         replicas = self.open(StoredReplicaSet(index, 0, NOBODY, (StoredMember(SELF, 0, ACTIVE),)))
         self.save(replicas)
         return replicas
 
-    def found(self, index: int) -> None:
+    def found(self, index: BlockIndex) -> None:
         """Make this node the founder (first claimant) of a block that it has claimed, unless the block has one."""
         replicas = self._sets.get(index)
         if replicas is not None and replicas.epoch:
@@ -212,7 +213,7 @@ class ReplicaSets:
         self._leases.set_founder(replicas.index, founder)
         self.save(replicas)
 
-    def drop(self, index: int) -> None:
+    def drop(self, index: BlockIndex) -> None:
         """Remove an address block and its lease records from memory and from the store."""
         replicas = self._sets.pop(index)
         replicas.members.clear()
@@ -296,17 +297,17 @@ class ReplicaSets:
         )
         self.join(replicas, SELF)
 
-    def close(self, index: int) -> None:
+    def close(self, index: BlockIndex) -> None:
         """Stop allocating in a block at once, and have its state derived again. Only that review opens it."""
         self._leases.set_open(index, False)
         self.to_review[index] = None
 
-    def set_unknown_leases(self, index: int, until: float | None) -> None:
+    def set_unknown_leases(self, index: BlockIndex, until: float | None) -> None:
         """Record until when a block may hold leases of a node that was no replica; None if it cannot."""
         self._sets[index].unknown_leases_until = until
         self._on_hold_changed(self._sets[index])
 
-    def set_adopted(self, index: int, at: float | None) -> None:
+    def set_adopted(self, index: BlockIndex, at: float | None) -> None:
         """Record since when the adoption of a block awaits consent; None if it does not."""
         self._sets[index].adopted_at = at
         self._on_hold_changed(self._sets[index])

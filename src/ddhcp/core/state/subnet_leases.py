@@ -6,6 +6,7 @@ import math
 from itertools import islice
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from .client_index import ClientIndex
 
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
@@ -36,13 +37,13 @@ class SubnetLeases:
         self.scope = scope
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0
-        self.with_free: dict[int, int] = {}
+        self.with_free: dict[BlockIndex, int] = {}
         self.free_elsewhere: dict[bytes, int] = {}
         self.offers: dict[int, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
         self._quarantined: dict[int, float] = {}
 
-    def count_free(self, index: int, change: int) -> None:
+    def count_free(self, index: BlockIndex, change: int) -> None:
         """Adjust the number of addresses that this node can allocate in a block."""
         self.free_count += change
         count = self.with_free[index] = self.with_free.get(index, 0) + change

@@ -14,6 +14,7 @@ from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
+from ...primitives.identifiers import BlockIndex
 from .rows import address_text, block_row, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], dict[str, object]]
@@ -180,14 +181,14 @@ def _describe_decision(decision: Decision, now: float) -> str:
     return f"{text}: {reason}." if reason else f"{text}."
 
 
-def _describe_block(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
+def _describe_block(pool: Pool, index: BlockIndex, block: BlockView | None, totals: Totals) -> list[str]:
     sentences = _describe_claim(pool, index, block, totals)
     if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
         sentences.append(f"In this block the node is {block.service}: {block.meaning}.")
     return sentences
 
 
-def _describe_claim(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
+def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, totals: Totals) -> list[str]:
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:

@@ -11,6 +11,7 @@ from ...core.effects import AskRegistry
 from ...core.events import RegistryAnswered
 from ...core.pool import Pool
 from ...core.state.blocks import UNKNOWN_ADDRESS
+from ...primitives.identifiers import BlockIndex
 from .claims import BlockClaims
 from .directory import NodeDirectory
 from .endpoint import EtcdError
@@ -46,7 +47,7 @@ class Session:
         self._deadline = time.monotonic() + WRITE_BUDGET_S
         self._ttls = {lease: ttl_s for lease in self._ttls if (ttl_s := self._etcd.keep_alive(lease))}
         self._directory.update()
-        refused: list[tuple[int, bytes, bytes]] = []
+        refused: list[tuple[BlockIndex, bytes, bytes]] = []
         warning = ""
         try:
             self._release(request.unwanted)
@@ -64,7 +65,7 @@ class Session:
     def _until_deadline(self, items: Iterable[_T]) -> Iterator[_T]:
         return takewhile(lambda _: time.monotonic() < self._deadline, items)
 
-    def _release(self, indices: Iterable[int]) -> None:
+    def _release(self, indices: Iterable[BlockIndex]) -> None:
         self._releasing |= set(map(self._pool.first_address, indices))
         for first in self._until_deadline(sorted(self._releasing)):
             self._claims.release(first, self._ttls)
@@ -82,12 +83,14 @@ class Session:
             for first in self._until_deadline(self._claims.held(old)[0]):
                 self._claims.claim(first, UNKNOWN_ADDRESS, self._lease, self._ttls)
 
-    def _claim(self, wanted: Iterable[tuple[int, bytes]], refused: list[tuple[int, bytes, bytes]]) -> None:
+    def _claim(
+        self, wanted: Iterable[tuple[BlockIndex, bytes]], refused: list[tuple[BlockIndex, bytes, bytes]]
+    ) -> None:
         for index, previous_owner in self._until_deadline(wanted):
             if owner := self._claims.claim(self._pool.first_address(index), previous_owner, self._lease, self._ttls):
                 refused.append((index, *owner))
 
-    def _confirm(self) -> tuple[int, ...]:
+    def _confirm(self) -> tuple[BlockIndex, ...]:
         """Return the indices of the blocks that etcd holds for this node, and drop the etcd leases left empty."""
         held: set[int] = set()
         for lease in list(self._ttls):

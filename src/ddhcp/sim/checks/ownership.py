@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ...primitives.identifiers import BlockIndex
 from ..observer import Observer
 
 MESSAGES_PER_DISPUTE = 12  # three inquiries and a claim from each of two nodes, with room for losses
@@ -181,9 +182,9 @@ class LeakChecker:
 
     observer: Observer
     bound_s: float
-    _empty: dict[int, set[int]] = field(default_factory=dict)
+    _empty: dict[int, set[BlockIndex]] = field(default_factory=dict)
 
-    def known(self, number: int, held: list[int], alive: frozenset[int]) -> None:
+    def known(self, number: int, held: list[BlockIndex], alive: frozenset[int]) -> None:
         """Check that each address block that a node regards as taken has a live or recently expired claim."""
         now = self.observer.engine.now
         for index in held:
@@ -197,7 +198,7 @@ class LeakChecker:
                     self.observer.claim_history(index),
                 )  # fmt: skip
 
-    def empty(self, number: int, empty: set[int], allowed: int) -> None:
+    def empty(self, number: int, empty: set[BlockIndex], allowed: int) -> None:
         """Check that a node keeps at most ``allowed`` empty address blocks.
 
         Call twice, more than the needless timeout apart.

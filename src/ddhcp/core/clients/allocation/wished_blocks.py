@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
+from ....primitives.identifiers import BlockIndex
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.ownership import Ownership
 from ...state.blocks import BlockState
@@ -27,7 +28,7 @@ class WishedBlocks(Component):
         self._ownership = ownership
         self._claimer = claimer
         self._exchanges = exchanges
-        self._asked_at: dict[int, float] = {}  # the latest message that waits, by block
+        self._asked_at: dict[BlockIndex, float] = {}  # the latest message that waits, by block
         self._waiting_since: OrderedDict[bytes, float] = OrderedDict()  # by client identity
 
     def await_claim(self, exchange: Exchange, address: int, now: float) -> bool:
@@ -52,7 +53,7 @@ class WishedBlocks(Component):
             remember(self._waiting_since, exchange.key, now, MAX_AWAITING)
         return self._suspend(index, exchange, now)
 
-    def _suspend(self, index: int, exchange: Exchange, now: float) -> bool:
+    def _suspend(self, index: BlockIndex, exchange: Exchange, now: float) -> bool:
         if index not in self._asked_at and len(self._asked_at) >= MAX_AWAITING:
             return False
         self._asked_at[index] = now
