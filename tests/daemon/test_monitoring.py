@@ -31,7 +31,7 @@ STATUS: dict[str, Any] = {
     "blocks": {"free": 1}, "leases": {"leased": 1, "offered": 0, "free": 0, "waiting": 0}, "server_link": "up",
     "peers": {"known": 0, "ddhcp": 0, "classic": 0}, "clients_missing": [], "problems": [],
     "registry": {"is_away": False, "away_s": 0, "left_s": 700, "nodes": 2},
-    "redundancy": {"leases": 1, "unreplicated": 0, "peers": [], "recovering_s": 0, "lease_cap_s": None},
+    "redundancy": {"leases": 1, "unreplicated": 0, "peers": [], "recovering_s": 0, "wait_s": 0, "lease_cap_s": None},
 }  # fmt: skip
 
 

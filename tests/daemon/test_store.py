@@ -107,7 +107,7 @@ def test_known_peers_survive_a_restart(tmp_path: Path) -> None:
     committed(path, SavePeer(peer), SavePeer(StoredPeer(b"\xfd" * 16, bytes(8), boot_time() + 60)))
     committed(path, ForgetPeer(b"\xfd" * 16))
     with sqlite3.connect(path) as db:
-        db.execute("insert into peer values ('somewhere', 'somebody', 1.0, x'', 0, 0)")
+        db.execute("insert into peer (address, node_id, known_until) values ('somewhere', 'somebody', 1.0)")
     db.close()
     found = load_store(path)
     assert [(known.address, known.node_id) for known in found.peers] == [(peer.address, peer.node_id)]

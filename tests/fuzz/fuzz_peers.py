@@ -11,7 +11,7 @@ from ddhcp import swarm
 from ddhcp.core import Pool
 from ddhcp.core.membership.subnet_list import SubnetList
 from ddhcp.core.policy import network_of
-from ddhcp.swarm import sync
+from ddhcp.swarm import identity, sync
 from support.segment import NODE_ADDRESS
 
 KEYS = swarm.KeyRing(key := swarm.Key.derive(b"a key for fuzzing"), (key,))
@@ -167,6 +167,8 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
         plan=s.fixed(8) if s.flag() else b"",
         blocks=tuple(s.number(1) for _ in range(s.number(1) % 4)),
         subnets=k.subnets_digest if s.flag() else b"",
+        is_leaving=(is_leaving := s.below(8) == 1),
+        resigns=is_leaving and s.flag(),
     ),
     _handover,
     lambda s, k: swarm.HandoverAck(k.index(s)),
@@ -185,6 +187,10 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
     lambda s, k: swarm.Memo(memo_payload(s, k.address(s), s.pick(k.clients)[0][:6])),
     _sync,
     _subnets,
+    lambda s, k: identity.Roster(
+        tuple(identity.RosterEntry(s.pick(NODES), s.pick(NODES), s.below(4), s.edge(4)) for _ in range(s.below(4)))
+    ),
+    lambda s, k: identity.CloneCheck(s.pick(NODES), _incarnation(s), k.incarnation, s.edge(4), s.pick(NODES), s.flag()),
 )
 
 

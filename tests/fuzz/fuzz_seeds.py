@@ -12,6 +12,7 @@ from ddhcp import swarm
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.swarm.identity import put_in_envelope
 from support.segment import POOL, SERVER, discover, mac, request, say
 
 CAPTURES = Path(__file__).parent.parent / "captures"
@@ -72,6 +73,7 @@ def _swarm() -> list[bytes]:
         for filler in (1, 3):
             values = bytes((filler * (at + 1) + number) & 0xFF for at in range(200))
             written.append(peer.codec.write(make(Source(values), known)))
+    written.append(put_in_envelope(written[0], peer.address, 0))
     return written + _capture("classic-swarm.pcap", False) + _capture("mixed-swarm.pcap", False)
 
 

@@ -11,7 +11,7 @@ import logging
 import random
 from dataclasses import dataclass
 
-from fuzz_peers import KEYS, MIXED_KEYS, Known, Peer, learn
+from fuzz_peers import KEYS, MIXED_KEYS, NODES, Known, Peer, learn
 from fuzz_source import Source
 
 from ddhcp import dhcp, swarm
@@ -41,6 +41,7 @@ from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from ddhcp.swarm.identity import is_enveloped, open_envelope, put_in_envelope
 from support.segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, mac
 from support.shared_config import config_manager
 
@@ -197,7 +198,10 @@ class Session:
         multicast = s.flag()
         data = peer.message(s, self.known)
         to = swarm.MULTICAST_GROUP if multicast else NODE_ADDRESS
-        self._receive_from_peer(peer.sealed(data, to) if s.number(1) else data, peer, multicast)
+        data = peer.sealed(data, to) if s.number(1) else data
+        if s.below(8) == 1:  # from a peer that has moved, or from a clone
+            data = put_in_envelope(data, s.pick(NODES), s.below(4))
+        self._receive_from_peer(data, peer, multicast)
 
     def _peer_bytes(self, s: Source) -> None:
         """Send arbitrary bytes as a peer, with or without a valid header and authentication."""
@@ -345,7 +349,11 @@ class Session:
 
     def _sent(self, data: bytes, destination: bytes) -> bytes:
         assert len(data) <= swarm.MAX_DATAGRAM
-        plain = self.peers[0].opened(data, NODE_ADDRESS, destination)
+        sender = NODE_ADDRESS
+        if is_enveloped(data):
+            data, sender, flags = open_envelope(data)
+            destination = swarm.MULTICAST_GROUP if flags else destination
+        plain = self.peers[0].opened(data, sender, destination)
         learn(self.known, plain)
         return plain
 

@@ -14,6 +14,7 @@ from ddhcp import swarm
 from ddhcp.control_protocol import protocol
 from ddhcp.dhcp import parse_request
 from ddhcp.settings import loader
+from ddhcp.swarm.constants import ENVELOPE
 
 INPUTS = {"session": 100, "settings": 200, "node": 2500}  # how many mutations of all seeds together
 MOST_INPUTS = 5000
@@ -68,7 +69,7 @@ def test_seeds_parse() -> None:
         header, message = swarm.decode(seed)
         assert swarm.encode(header, message) == seed
         kinds.add(header.command)
-        if isinstance(message, swarm.Extension) and message.command != swarm.SEALED:
+        if isinstance(message, swarm.Extension) and message.command not in (swarm.SEALED, ENVELOPE):
             swarm.read_extension(message)
     assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.LAST_EXTENSION + 1)) - {swarm.SEALED}, (
         "every kind of extension"

@@ -9,3 +9,4 @@ ddhcpctl top --once
 ddhcpctl reserve
 ddhcpctl options
 ddhcpctl reload
+ddhcpctl end-wait

@@ -43,6 +43,7 @@ class Absences(Component):
         context, sets = self._context, self._replica_sets
         absence, is_unregistered = context.absence, cause is Cause.UNREGISTERED
         clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
+        absence.is_partner_alive = False  # until the review after this event
         self._doubt(cause, absent_s, now)
         if cause is Cause.CLOCK_STOP:
             absence.clock_stopped_s += clock_stopped_s
@@ -111,7 +112,7 @@ class Absences(Component):
         """Trust this node's tables again."""
         absence = self._context.absence
         if absence.is_unconfirmed:
-            absence.is_unconfirmed = absence.has_resigned = False
+            absence.is_unconfirmed = absence.has_resigned = absence.is_partner_alive = False
             absence.waits_until = -math.inf
             self.note_alive(now)
             self._supervisor.review_all()
