@@ -167,8 +167,6 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
         plan=s.fixed(8) if s.flag() else b"",
         blocks=tuple(s.number(1) for _ in range(s.number(1) % 4)),
         subnets=k.subnets_digest if s.flag() else b"",
-        is_leaving=(is_leaving := s.below(8) == 1),
-        resigns=is_leaving and s.flag(),
     ),
     _handover,
     lambda s, k: swarm.HandoverAck(k.index(s)),
@@ -191,6 +189,7 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
         tuple(identity.RosterEntry(s.pick(NODES), s.pick(NODES), s.below(4), s.edge(4)) for _ in range(s.below(4)))
     ),
     lambda s, k: identity.CloneCheck(s.pick(NODES), _incarnation(s), k.incarnation, s.edge(4), s.pick(NODES), s.flag()),
+    lambda s, k: swarm.Hello(False, ALL_CAPABILITIES, _incarnation(s), "fuzz", is_leaving=True, resigns=s.flag()),
 )
 
 

@@ -198,8 +198,9 @@ class Session:
         multicast = s.flag()
         data = peer.message(s, self.known)
         to = swarm.MULTICAST_GROUP if multicast else NODE_ADDRESS
-        data = peer.sealed(data, to) if s.number(1) else data
-        if s.below(8) == 1:  # from a peer that has moved, or from a clone
+        form = s.number(1)
+        data = peer.sealed(data, to) if form else data
+        if form >= 224:  # from a peer that has moved, or from a clone
             data = put_in_envelope(data, s.pick(NODES), s.below(4))
         self._receive_from_peer(data, peer, multicast)
 

@@ -7,7 +7,7 @@ class ConfigError(ValueError):
     """A setting is invalid. The message is one line with the cause and the cure."""
 
 
-class InvariantError(AssertionError):
+class InvariantError(Exception):
     """The core's tables contradict each other or a rule of the protocol. This is a bug, never bad input."""
 
 

@@ -44,7 +44,7 @@ class Authority(Component):
     # --- blocks -----------------------------------------------------------------------------------
 
     def state(self, index: BlockIndex, now: float) -> AuthorityState:
-        """Derive what this node may do in a block. This alone decides when a node renews and when it allocates."""
+        """Derive what this node may do in a block. The decisions about single addresses start from this."""
         replicas = self._replica_sets.get(index)
         if replicas is None:
             return states.NOT_STORED
@@ -93,6 +93,11 @@ class Authority(Component):
         if replicas.adopted_at is not None:
             return states.AWAITING_CONSENT
         return states.NORMAL
+
+    def is_held(self, index: BlockIndex) -> bool:
+        """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
+        replicas = self._replica_sets.get(index)
+        return replicas is not None and (replicas.unknown_leases_until is not None or replicas.adopted_at is not None)
 
     def _claim_ends_at(self, block: Block) -> float:
         """Return when a block's claim expires unless its owner refreshes it, if this node must look out for that."""
@@ -150,7 +155,7 @@ class Authority(Component):
         state, holder = self.state(index, now), leases.binding(address)
         if state is states.NORMAL and holder is None and leases.allocator(address) == SELF:
             return False  # the ordinary case
-        if not state.is_serving or state.is_held or not self._may_believe(address, evidence):
+        if not state.is_serving or self.is_held(index) or not self._may_believe(address, evidence):
             return False
         replicas = self._replica_sets.at(address)
         if not replicas.has_active(SELF) or context.transport.is_checking:

@@ -208,7 +208,7 @@ class Eligibility(Component):
         if not may_be_leased and not is_believed:
             if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
                 return Refusal.NOT_AVAILABLE
-            if is_reserved and self._authority.state(self._context.pool.index_of(address), now).is_held:
+            if is_reserved and self._authority.is_held(self._context.pool.index_of(address)):
                 return Refusal.NOT_AVAILABLE
             if occasion is not OFFER and not is_reserved and self._has_other_lease(client, address):
                 return Refusal.NOT_AVAILABLE

@@ -24,8 +24,9 @@ def check_invariants(components: Components, now: float) -> None:
     for replicas in sets.all():
         index = replicas.index
         require(bool(replicas.epoch) or index not in table.ours, "an announced block has a founder")
-        is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
-        require(not is_held or index in components.own_blocks.holds, "every hold has a timer")
+        require(
+            not components.authority.is_held(index) or index in components.own_blocks.holds, "every hold has a timer"
+        )
         if index not in sets.to_review and index not in table.changed and not components.supervisor.is_due(index, now):
             is_allocating = components.authority.state(index, now) is NORMAL
             require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")
