@@ -213,3 +213,17 @@ def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_pat
         path.write_text(f'names.domain = "home.example"\nddns.servers = "{server.address}"\n{path.read_text()}')
         assert Daemon(pair.lan.mesh.nodes[0].socket).ask("reload")["needs_restart"] == []
         wait_until(lambda: server.dig("pc.home.example") == [address], PATIENCE_S, "the record", 0.3)
+
+
+def test_a_name_released_while_its_server_was_off_stays_away(site: Site, tmp_path: Path) -> None:
+    (stayer, kept), (leaver, address) = site.join("stayer"), site.join("leaver")
+    site.await_answers(stayer, "leaver.home.example stayer.home.example", [address, kept])
+    granter = site.pair.lan.addresses.index(site.mesh.wait_for_event(leaver, GRANTED, 1).server or "")
+    site.pair.power_off(granter)
+    site.mesh.clients.stop(leaver)
+    Daemon(site.mesh.nodes[1 - granter].socket).ask("release", address=address)
+    site.await_answers(stayer, "leaver.home.example", [])
+    (hosts := tmp_path / f"hosts{granter}").unlink()
+    site.start(granter)
+    wait_until(hosts.exists, PATIENCE_S, "the hosts file", 0.01)
+    assert re.findall(r"\w+$", hosts.read_text(), re.MULTILINE) == ["stayer"]
