@@ -15,7 +15,6 @@ from ..identity.peer import Peer
 from ..ownership.own_blocks import OwnBlocks
 from ..replication.lease_sync import Channels
 from ..replication.replica_selection import ReplicaSelector
-from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, BlockSettled
 from ..state.replica_sets import ReplicaSet
@@ -156,7 +155,7 @@ class Supervisor(Component):
         self._selector.reconcile(replicas, now)
         due += (abandoned_at, self._takeover.activate(replicas, now), self._claim_takeover.review(replicas, now))
         due.append(self._takeover.cover_losses(replicas, now))
-        if self._is_announced(replicas) or not replicas.epoch:
+        if replicas.is_announced(self._table.get(replicas.index)) or not replicas.epoch:
             if replicas.syncing_since is None and self._replica_sets.is_leader(replicas):
                 due.append(self._selector.adjust_members(replicas, now))
             if not replicas.is_settling(now):
@@ -166,12 +165,6 @@ class Supervisor(Component):
         if replicas.peers:
             self._compare_at = min(self._compare_at, now + COMPARE_EVERY_S)
         return min(due)
-
-    def _is_announced(self, replicas: ReplicaSet) -> bool:
-        block = self._table.get(replicas.index)
-        if block is None or block.state is not BlockState.CLAIMED:
-            return replicas.index in self._table.ours
-        return replicas.is_represented_by(block.owner_address)
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
         state = self._authority.review(replicas.index, now)

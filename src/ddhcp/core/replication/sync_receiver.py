@@ -120,7 +120,8 @@ class SyncReceiver(Component):
         sets = self._replica_sets
         members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
-            before, outsider = replicas.members[SELF], replicas.outsider
+            before, known = replicas.members[SELF], {peer.address for peer in replicas.peers}
+            is_announced = replicas.is_announced(self._table.get(replicas.index))
             knows_own_grants = self._times.knows_own_grants(replicas, now)
             sets.merge(replicas, members)
             if knows_own_grants:  # being declared down takes nothing from this node's store
@@ -130,8 +131,12 @@ class SyncReceiver(Component):
             if replicas.members[SELF].rank != before.rank:
                 sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
                 sets.resynchronise(replicas, now)
-            elif replicas.outsider != outsider:
-                sets.resynchronise(replicas, now)
+            # A stale set learns the new owner's members, and a partition begins before their records arrive; its
+            # founder would allocate under their claim. Within one set, a member is seen to join before it is active.
+            added = [peer.address for peer in replicas.peers if peer.address not in known]
+            foreign = [node for node in added if not is_announced or replicas.has_active(node)]
+            if foreign and replicas.epoch:
+                sets.await_merge(replicas, foreign, now)
         if replicas.epoch != section.epoch:  # two nodes claimed the block separately
             if section.epoch > replicas.epoch:
                 sets.refound(replicas, section.epoch, self._node(section.founder))

@@ -13,7 +13,7 @@ from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
 from ..errors import require
 from ..identity.peer import Peer
 from ..records import StoredMember, StoredReplicaSet
-from .blocks import TRANSIT_S
+from .blocks import TRANSIT_S, Block, BlockState
 from .context import Context
 from .lease import MAX_UINT32, SELF
 from .leases import LeaseTable
@@ -35,7 +35,7 @@ class ReplicaSet:
     __slots__ = (
         "adopted_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced",
         "joined_at", "lost_at", "members", "needs_all", "outsider", "peers", "refused", "round", "syncing_since",
-        "uncompared", "unknown_leases_until",
+        "uncompared", "unknown_leases_until", "unmerged",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, epoch: int, founder: bytes) -> None:
@@ -55,6 +55,7 @@ class ReplicaSet:
         self.syncing_since: float | None = None  # since when this node's records may be stale
         self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
         self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
+        self.unmerged: list[bytes] = []  # new members that may have another set's leases; implies ``syncing_since``
         # Other claimants.
         self.contender = b""  # a non-member that announced the block while this node did
         self.outsider = b""  # a node whose claim began after it left the set
@@ -74,6 +75,12 @@ class ReplicaSet:
     def is_represented_by(self, claimant: bytes) -> bool:
         """Return whether a node claims the address block for this replica set, rather than for one of its own."""
         return claimant in self.members and claimant != self.outsider
+
+    def is_announced(self, block: Block | None) -> bool:
+        """Return whether a member claims the replica set's address block, given its entry in the block table."""
+        if block is not None and block.state is BlockState.CLAIMED:
+            return self.is_represented_by(block.owner_address)
+        return block is not None and block.state is BlockState.OURS
 
     def losses(self) -> int:
         """Count the lost replica set members that may have replicated leases of which this node does not know."""
@@ -166,6 +173,7 @@ class ReplicaSets:
             require([peer.address for peer in replicas.peers] == live, "a set's peers are its other live members")
             require(set(replicas.uncompared) <= set(live), "only live members are compared with")
             require(not replicas.is_fenced or replicas.syncing_since is not None, "a fence ends by a comparison")
+            require(not replicas.unmerged or replicas.syncing_since is not None, "a merge ends by a comparison")
             for peer in replicas.peers:
                 require(self._peers.get(peer.address) is peer, "a member stays in the peer table")
                 require(self._by_peer[peer.address].get(replicas.index) is replicas, "sets are indexed by peer")
@@ -396,6 +404,11 @@ class ReplicaSets:
             self.close(replicas.index)
             self.compare(replicas)
 
+    def await_merge(self, replicas: ReplicaSet, nodes: list[bytes], now: float) -> None:
+        """Stop allocating until these live members have compared records or are down, even if they are unreachable."""
+        replicas.unmerged += [node for node in nodes if node not in replicas.unmerged]
+        self.resynchronise(replicas, now)
+
     def fence(self, replicas: ReplicaSet, *, needs_all: bool) -> None:
         """Stop serving an address block until its leases are compared, however long members are unreachable."""
         replicas.is_fenced, replicas.needs_all = bool(replicas.peers), needs_all
@@ -407,9 +420,11 @@ class ReplicaSets:
     def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
         """End a block's resynchronisation if the required replicas have answered. Returns when to check again."""
         replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
+        replicas.unmerged = [node for node in replicas.unmerged if node in replicas.uncompared]
         if replicas.syncing_since is None or replicas.is_fenced:
             return math.inf
-        if all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers):
+        is_compared = all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers)
+        if is_compared and not replicas.unmerged:
             replicas.syncing_since = None
             return math.inf
         return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf

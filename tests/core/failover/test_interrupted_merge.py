@@ -1,0 +1,32 @@
+"""A partition begins while a stale replica set merges with the set of the block's new owner."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from test_competing_sets import NODES, fill
+from test_lease_expiry import CONFIG, serve
+from test_suspend_resume import CLAIM_LIFETIME_S, suspend_and_resume
+
+from support.virtual_swarm import VirtualSwarm
+
+
+@pytest.mark.parametrize("seed", range(6))  # either set has the greater epoch
+def test_a_stale_founder_that_learns_the_new_members_before_their_leases_does_not_allocate(seed):
+    swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1), seed=seed)
+    swarm.run_for(30)
+    founder, address = 0, serve(swarm, range(NODES))[0]
+    swarm.run_for(5)
+    stale = swarm.storing(address)
+    clients = [client for client in range(100, 160) if client % NODES not in stale]
+    suspend_and_resume(swarm, 2 * CLAIM_LIFETIME_S, meanwhile=lambda: fill(swarm, clients, 4), numbers=stale)
+
+    # Only the replica's member list reaches the new owner, and only the founder hears the merged one.
+    swarm.cut = lambda sender, receiver: sender == founder and receiver not in stale
+    swarm.run_for(0.0025)
+    swarm.cut = lambda sender, receiver: receiver != founder and (sender in stale) is not (receiver in stale)
+    swarm.run_for(0.001)
+    swarm.cut = lambda sender, receiver: (sender in stale) is not (receiver in stale)
+    fill(swarm, range(300, 312), 5)
+    assert swarm.duplicates == []
