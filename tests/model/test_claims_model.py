@@ -1,0 +1,60 @@
+"""Verify the rules for two rival replica sets with SPIN, and show that each one is necessary."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from test_failover_model import MODEL, check
+
+pytestmark = pytest.mark.slow
+
+RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "claims.pml").read_text().partition("RULE(")[0], re.MULTILINE)
+
+STALE_SET = ""
+FORMER_REPLICA = "FORMER=1"
+FORMER_FOUNDER = "FORMER=2"
+CLAIMED_AGAIN = "REPLICA=0 FORMER=1 CLAIMS=2"
+INVITED = "REPLICA=0 INVITES=1"
+DISPUTE = "REPLICA=0 DISPUTES=1"
+VERIFIED = [STALE_SET, FORMER_REPLICA, FORMER_FOUNDER, CLAIMED_AGAIN, INVITED, DISPUTE]
+NEEDED_IN = {
+    "OUTSIDER": FORMER_REPLICA,
+    "STALE_SET_MERGES": FORMER_REPLICA,
+    "USED_SET_STAYS": DISPUTE,
+    "DISPUTE_HOLDS": DISPUTE,
+    "HOLD_AWAITS_MERGE": DISPUTE,
+    "DISPUTED_CLAIMS_RUN": DISPUTE,
+}
+# The limits that README.md states.
+UNSAFE = [f"{DISPUTE} FORMER=1", f"{DISPUTE} INVITES=1", f"{INVITED} CLAIMS=1"]
+
+
+def assert_duplicate(parameters: str) -> None:
+    result = check(f"claims {parameters}", "-O0")
+    assert result.returncode == 1, result.stdout + result.stderr
+    assert "to client 1" in result.stdout
+    assert "to client 2" in result.stdout
+
+
+@pytest.mark.parametrize("parameters", VERIFIED)
+def test_no_server_binds_an_address_that_the_other_set_has_leased(parameters: str) -> None:
+    result = check(f"claims {parameters}", "-O0")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_omitting_a_claim_rule_gives_a_duplicate(rule: str) -> None:
+    parameters = NEEDED_IN.get(rule, STALE_SET)
+    assert parameters in VERIFIED
+    assert_duplicate(f"{parameters} WITHOUT={rule}")
+
+
+@pytest.mark.parametrize("parameters", UNSAFE)
+def test_the_claim_of_a_joining_member_is_taken_for_the_sets_own(parameters: str) -> None:
+    assert_duplicate(parameters)
+
+
+def test_a_misspelt_claim_rule_is_an_error() -> None:
+    assert set(NEEDED_IN) < set(RULES)
+    assert check("claims WITHOUT=OUTSIDE", "-O0").returncode == 2
