@@ -24,10 +24,12 @@ PEER_DOWN = "peer-down"  # the operator declares a node down
 UPGRADE = "upgrade"  # a machine runs the current release from its next start
 EDIT = "edit"  # machines get version ``value`` of the configuration, and reload it if they run
 VISITS = "visits"  # each client is a series of devices that stay briefly, one in ``value`` seconds on average
+RELEASE = "release"  # clients release their leases and go offline
+NEW_MAC = "new-mac"  # a machine's interfaces get other MACs and link-local addresses, whether it runs or not
 UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
 
 # Kinds that are the ordinary life of a network, and excuse nothing.
-HARMLESS = frozenset((RUSH, MOVE, LEAVE, VISITS, EDIT, SNAPSHOT, UPGRADE))
+HARMLESS = frozenset((RUSH, MOVE, LEAVE, RELEASE, VISITS, EDIT, SNAPSHOT, UPGRADE))
 
 # Faults that make a running node unreachable.
 ISOLATING = frozenset(

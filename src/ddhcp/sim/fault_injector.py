@@ -13,8 +13,10 @@ from .fault import (
     HARMLESS,
     LEAVE,
     MOVE,
+    NEW_MAC,
     PEER_DOWN,
     PERMANENT,
+    RELEASE,
     ROLLBACK,
     RUSH,
     SNAPSHOT,
@@ -49,6 +51,7 @@ class FaultInjector:
             "garbage": self._garbage, RUSH: self._rush, MOVE: self._move, LEAVE: self._leave, FREEZE: self._freeze,
             SNAPSHOT: self._snapshot, ROLLBACK: self._rollback, SPLIT: self._split, PEER_DOWN: self._peer_down,
             UPGRADE: self._upgrade, EDIT: self._edit, VISITS: self._visits, UNPLUG: self._unplug,
+            RELEASE: self._leave, NEW_MAC: self._new_mac,
         }  # fmt: skip
         self._impairments: dict[int, Fault] = {}
         self._snapshots: dict[int, Disk] = {}
@@ -187,6 +190,11 @@ class FaultInjector:
         for node in fault.nodes:
             self._simulation.edit(node, int(fault.value))
 
+    def _new_mac(self, fault: Fault, number: int) -> None:
+        for host in self._simulation.ddhcp_hosts():
+            if host.number in fault.nodes:
+                host.change_mac()
+
     def _peer_down(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes
         self._simulation.declare_down(node)
@@ -274,7 +282,7 @@ class FaultInjector:
 
     def _leave(self, fault: Fault, number: int) -> None:
         for client in self._clients(fault):
-            client.go_off()
+            client.leave(releases=fault.kind == RELEASE)
 
     def _clients(self, fault: Fault) -> list[Client]:
         """Return the clients that a fault affects and that take part in this simulation run."""

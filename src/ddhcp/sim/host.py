@@ -16,7 +16,7 @@ from ..core.views import BlockView
 from ..primitives.identifiers import BlockIndex
 from .disk import Disk
 from .engine import Engine, Timer
-from .machine import Host, Realm
+from .machine import Host, Realm, address_of, mac_of
 from .network import Network
 from .observer import Observer
 from .older_releases import OlderRelease
@@ -75,6 +75,7 @@ class DdhcpHost(Host):
         self._latest = -math.inf
         self._step_s = 0.0  # the wall clock's offset at the last event
         self._events = 0
+        self._macs = 0  # how often they were changed
         self._wakes = 0
         self._wakes_since = 0.0
         self.kill_at_commit: str | None = None
@@ -152,6 +153,17 @@ class DdhcpHost(Host):
             self.defer(lambda: self.feed(event))
         else:
             self.feed(event)
+
+    def change_mac(self) -> None:
+        """Give the machine's interfaces new MACs, and the server link the link-local address that follows from that."""
+        self._macs += 1
+        self.mac = self.mac_in_id = mac_of(self.number, self._macs)
+        self.address = address_of(self.number, self._macs)
+        self.network.attach(self)
+        for link in self._client_links():
+            self.feed(e.ClientLinkUp(link))
+        if self.link_is_up:
+            self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
 
     def reconfigure(self, config: NodeConfig) -> None:
         """Edit the configuration file, and reload it if the node runs."""

@@ -18,6 +18,16 @@ from .setup import Setup
 SOCKET_QUEUE = 256  # datagrams queued for a paused process; the rest are dropped
 
 
+def mac_of(number: int, generation: int = 0) -> bytes:
+    """Return the MAC of a simulated machine's server link after ``generation`` changes."""
+    return bytes((2, 1, generation)) + number.to_bytes(3, "big")
+
+
+def address_of(number: int, generation: int = 0) -> bytes:
+    """Return the link-local address that goes with :func:`mac_of`."""
+    return b"\xfe\x80" + bytes(9) + bytes((generation,)) + (number + 1).to_bytes(4, "big")
+
+
 class Realm(Protocol):
     """A simulated host's interface to its client networks."""
 
@@ -52,8 +62,8 @@ class Host:
         self.observer = observer
         self.realm = realm
         self.setup = setup
-        self.mac = b"\x02\x01" + number.to_bytes(4, "big")
-        self.address = b"\xfe\x80" + bytes(10) + (number + 1).to_bytes(4, "big")
+        self.mac = mac_of(number)
+        self.address = address_of(number)
         self.clock = HostClock()
         self.joins_ddhcp_group = False
         self.is_up = False

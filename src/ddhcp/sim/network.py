@@ -64,7 +64,7 @@ class Network:
         self.deliveries = 0
 
     def attach(self, receiver: Receiver) -> None:
-        """Add an interface to the simulated network, or update its multicast group membership."""
+        """Add an interface to the simulated network, or update its address and multicast group membership."""
         self._receivers[receiver.number] = receiver
         self._by_address[receiver.address] = receiver
         self._others.clear()
@@ -90,7 +90,9 @@ class Network:
         self.unicasts += 1
         receiver = self._by_address.get(destination)
         faults = self.unicast_faults
-        if receiver is None or (self.cuts and self.is_cut(sender, receiver.number)):
+        if receiver is None or receiver.address != destination:
+            return
+        if self.cuts and self.is_cut(sender, receiver.number):
             return
         if faults.loss and self._rng.random() < faults.loss:
             return

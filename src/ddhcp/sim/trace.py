@@ -15,7 +15,7 @@ from .engine import Engine
 _STAMP = struct.Struct("!dH")
 _ADDRESS_FIELDS = frozenset(("address", "addresses", "first", "last"))
 _OMITTED = frozenset(("incarnation", "addressee", "identity", "fqdn_flags"))
-_NODE_PREFIX = b"\xfe\x80" + bytes(10)
+_NODE_PREFIX = b"\xfe\x80" + bytes(9)  # followed by the number of changes of the MAC, and the node's number plus one
 
 
 class Sink(Protocol):
@@ -78,7 +78,7 @@ def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
         return value.name
     if isinstance(value, bytes):
         if value.startswith(_NODE_PREFIX):
-            return f"n{int.from_bytes(value[len(_NODE_PREFIX) :], 'big') - 1}"
+            return f"n{int.from_bytes(value[-4:], 'big') - 1}" + "'" * value[len(_NODE_PREFIX)]
         return value.removesuffix(bytes(10)).hex()
     if isinstance(value, float):
         return f"{value - clock_offset_s if name.endswith(('_at', '_until')) else value:.1f}"

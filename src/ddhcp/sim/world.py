@@ -252,6 +252,8 @@ class World:
         """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
         self.observer.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
         self.naks += is_valid
+        if client.state is not ClientState.REQUESTING:
+            self.service_reports.forget(client)
         if self.is_all_current:
             self._refused_offers.refused(client, host.number)
 

@@ -56,7 +56,7 @@ class ServiceReportChecker:
             series.is_offered = True
 
     def forget(self, client: Client) -> None:
-        """End a client's series, because it got a lease or the network lost one of its packets."""
+        """End a client's series, because it got a lease, starts afresh, or the network lost one of its packets."""
         self._series.pop(client.number, None)
 
 

@@ -9,7 +9,7 @@ from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .edits import draw_mesh_edits
 from .family import Family, Fixed
-from .lan import ANY, CLOCKS, DISKS, EDITS, MAINTENANCE, PARTITIONS, WITHOUT_DATA_LOSS, LanFamily
+from .lan import ANY, CLOCKS, DISKS, EDITS, MAINTENANCE, PARTITIONS, SEQUELS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
 from .ordinary import draw_setup
@@ -43,6 +43,12 @@ LAN_FAMILIES = {
         "LAN: outages while every link loses and delays packets",
     LanFamily("unplugged", ((Script.unplug,), (Script.unplug, *MAINTENANCE)), never_share=0.1, is_untidy=True):
         "LAN: a running server is cut off for longer than the peer-down timer",
+    LanFamily("recovery", (SEQUELS, SEQUELS), death_share=0.1, relay_share=0.2, is_untidy=True):
+        "LAN: long maintenance, disks that stay full, and failures that follow failures",
+    LanFamily("stale", ((Script.stale_server_boots_first,),), never_share=0.0, probe_share=1.0):
+        "LAN: after a blackout, a server that was declared down starts first",
+    LanFamily("identity", ((Script.new_macs,), (Script.new_macs, *MAINTENANCE)), is_untidy=True):
+        "LAN: servers get new MACs and link-local addresses",
 }  # fmt: skip
 
 FAMILIES = {

@@ -29,6 +29,10 @@ PARTITIONS = (Script.server_link_failure, Script.split)
 CLOCKS = (Script.pause, Script.clock_step)
 WITHOUT_DATA_LOSS = (*MAINTENANCE, *PARTITIONS, Script.full_disk, Script.pause)
 ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
+SEQUELS = (
+    Script.maintenance, Script.disk_stays_full, Script.unplug, Script.death_during_cut, Script.restless_survivor,
+    Script.rolling_restarts, Script.release_while_off,
+)  # fmt: skip
 EDITS = (Script.edit, Script.edit, Script.edit, Script.missed_edit)
 
 
@@ -49,6 +53,7 @@ class LanFamily:
     segments: int = 1
     between: Outage = Script.calm
     loss_share: float = 0.0
+    probe_share: float = 0.5
     is_untidy: bool = False
     is_readme: bool = False
 
@@ -83,7 +88,7 @@ class LanFamily:
         lan = Lan(
             tuple(segments),
             has_sync_cable=rng.random() < self.cable_share,
-            answers_probes=rng.random() < 0.5,
+            answers_probes=rng.random() < self.probe_share,
             has_peer_down_timer=rng.random() >= self.never_share,
         )
         if self.loss_share and rng.random() < self.loss_share:

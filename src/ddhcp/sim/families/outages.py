@@ -11,8 +11,10 @@ from ..fault import (
     EDIT,
     FREEZE,
     MOVE,
+    NEW_MAC,
     PEER_DOWN,
     PERMANENT,
+    RELEASE,
     ROLLBACK,
     RUSH,
     SNAPSHOT,
@@ -147,6 +149,73 @@ class Script:
         """Schedule a period in which a running server reaches nobody, often for longer than the peer-down timer."""
         self._outage(UNPLUG, self._server(), self._length((0.6, 3.5, 5.0)))
 
+    def maintenance(self) -> None:
+        """Schedule a clean stop of one server for several lease times."""
+        self._outage("stop", self._server(), self._setup.lease_s * self._rng.choice((1.5, 3.5, 6.0)))
+        self.at += STOP_S
+
+    def disk_stays_full(self) -> None:
+        """Schedule a disk that is full for longer than the peer-down timer. The operator may declare it down."""
+        server = self._server()
+        if self._rng.random() < 0.5:
+            self._add(PEER_DOWN, server, self.at + self._setup.lease_s + self._calm_s)
+        self._outage("disk-errors", server, self._beyond_timer_s())
+
+    def death_during_cut(self) -> None:
+        """Schedule a partition in which new clients get leases, and that ends as their server loses power."""
+        server, lead_s = self._server(), min(self._setup.lead_time_s, self._setup.lease_s)
+        self._outage(self._rng.choice(("partition", SPLIT)), server, lead_s * self._rng.choice((0.2, 0.9)))
+        self._outage("crash", server, self._setup.lease_s * self._rng.choice((1.2, 3.5)))
+
+    def restless_survivor(self) -> None:
+        """Schedule a long power loss, during which another server restarts more often than the peer-down timer."""
+        server, length_s = self._server(), self._beyond_timer_s()
+        at = self.at
+        while (at := at + self._calm_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)) < self.at + length_s - 60:
+            self._add(self._rng.choice(("stop", "crash")), self._others(server)[0], at, 5.0)
+        self._outage("crash", server, length_s)
+
+    def rolling_restarts(self) -> None:
+        """Schedule rounds of restarts, in which each server stops as soon as the one before has started."""
+        for _ in range(self._rng.randint(1, 4)):
+            for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
+                self._add("stop", server, self.at, 0.1)
+                self.at += STOP_S + 0.1 + self._rng.choice((0.01, 0.3, 1.0))
+            self._pass(12.0)
+
+    def release_while_off(self) -> None:
+        """Schedule an outage in which clients release their leases, and after which they return."""
+        length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.0, 0.2))
+        clients = tuple(sorted(self._rng.sample(self._dynamic, math.ceil(len(self._dynamic) / 2))))
+        self._faults.append(Fault(RELEASE, self.at + self._calm_s, self.at + self._calm_s, clients=clients))
+        self._add(self._rng.choice(("stop", "crash")), self._server(), self.at, length_s)
+        self.at += length_s + 2 * self._calm_s
+        self._faults.append(Fault(MOVE, self.at, self.at + 2.0, clients=clients))
+
+    def stale_server_boots_first(self) -> None:
+        """Schedule a blackout after which a server that was declared down starts up to 100 s before the others."""
+        server, began_at = self._server(), self.at
+        self._add(PEER_DOWN, server, self.at + self._calm_s)
+        self.at += 2 * self._calm_s + min(self._setup.lead_time_s, self._setup.lease_s)
+        self._pass(self._setup.lease_s * self._rng.choice((0.2, 1.5)))
+        self.at += 10.0
+        ahead_s = self._rng.choice((5.0, 45.0, 100.0))
+        self._faults.append(Fault("reboot-all", self.at, self.at + 10.0 + ahead_s, self._others(server)))
+        self._add("crash", server, began_at, self.at + 10.0 - began_at)
+        self._faults.append(Fault(MOVE, self.at + 10.0, self.at + 10.0 + ahead_s, clients=self._dynamic[::2]))
+        self.at += 12.0
+        self._pass(ahead_s)
+
+    def new_macs(self) -> None:
+        """Schedule new MACs for one server or all: while they run, or across a restart."""
+        servers = self._rng.choice(((self._server(),), tuple(range(self._setup.nodes))))
+        kind, length_s = self._rng.choice((None, "stop", "crash")), self._length(BELOW_TIMER)
+        for server in servers:
+            if kind is not None:
+                self._add(kind, server, self.at, STOP_S + length_s)
+            self._add(NEW_MAC, server, self.at + STOP_S)
+        self._pass(2 * STOP_S + length_s)
+
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
         rng, nodes = self._rng, self._setup.nodes
@@ -234,6 +303,10 @@ class Script:
 
     def _others(self, server: int) -> tuple[int, ...]:
         return tuple(number for number in range(self._setup.nodes) if number != server)
+
+    def _beyond_timer_s(self) -> float:
+        """Return an outage length in which the peer-down timer fires and the waits after it end."""
+        return self._setup.lease_s * self._rng.choice((5.0, 7.0)) + 4 * self._calm_s
 
     def _length(self, leases: tuple[float, ...] = LONG) -> float:
         lease_s = min(segment.lease_s for segments in self._versions for segment in segments)

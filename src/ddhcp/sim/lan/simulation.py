@@ -88,7 +88,7 @@ class LanSimulation(World):
         self._lost_disks.add(number)
 
     def declare_down(self, number: int) -> None:
-        if not self.hosts[number].is_up:
+        if not self.hosts[number].is_up or self.hosts[number].disk_fails:
             super().declare_down(number)
             self._availability.declared_down_at[number] = self.now
 
