@@ -14,14 +14,15 @@ from .availability import Availability
 
 MAX_WAIT_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
+KEPT_SHARE = 0.15  # of the range, which a server that stops cleanly may keep, since it may return alone
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 
 
 class AllocationChecker:
     """Counts the free addresses of one segment from the ACKs that servers sent.
 
-    An address counts as free one lease time after its lease expired. Leases that expire during an outage do not count
-    until the outage is over, because a missing server may have renewed them.
+    Leases that expire during an outage do not count until it is over, because a missing server may have renewed them.
+    That does not hold for one that was stopped cleanly.
     """
 
     def __init__(
@@ -35,8 +36,10 @@ class AllocationChecker:
         self._segment = segment
         self._shortest_s, self._longest_s = min(leases_s), max(leases_s)
         self._lead_s = min(setup.lead_time_s, setup.longest_lease_s)
-        self._free_at: dict[int, float] = {}
-        self._free_for: dict[int, dict[bytes, float]] = {}  # the same by the client that had the address
+        self._timer_s = 2 * setup.longest_lease_s + 100
+        self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
+        self._ends_at: dict[int, float] = {}  # by address: when its last lease expires
+        self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when that lease cannot count
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
         self._free_then = len(segment.open_addresses())
@@ -47,9 +50,9 @@ class AllocationChecker:
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         """Count an address as leased. The server cannot know whether the client receives the ACK."""
         if message.lease_time_s is not None:
-            free_at = self._observer.engine.now + message.lease_time_s + self._longest_s
-            self._free_at[message.yiaddr] = max(self._free_at.get(message.yiaddr, 0.0), free_at)
-            self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = self._free_at[message.yiaddr]
+            ends_at = max(self._ends_at.get(message.yiaddr, 0.0), self._observer.engine.now + message.lease_time_s)
+            self._ends_at[message.yiaddr] = ends_at
+            self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
 
     def packet_lost(self, client: Client) -> None:
         """Start measuring a simulated client's wait again."""
@@ -114,36 +117,63 @@ class AllocationChecker:
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved_for(client)) is not None:
             self._observer.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
-        elif (usable := self._usable(len(ready))) >= SLACK:
-            example = min(sorted(self._open()), key=lambda address: self._free_at.get(address, 0.0))
+        elif (usable := self._usable(ready)) >= SLACK:
+            example = min(sorted(self._open()), key=self._free_at)
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
             self._observer.violation("I14", f"{text}; {dotted(example)} is free", address=example)
 
-    def _usable(self, ready: int) -> float:
-        """Return how many addresses ``ready`` servers must be able to allocate now."""
+    def _usable(self, ready: list[int]) -> float:
+        """Return how many addresses the ``ready`` servers must be able to allocate now."""
         availability, now = self._availability, self._observer.engine.now
         self.checkpoint()
         free = self._free(self._complete_at)
-        declared = availability.declared_down_at.values()
-        if ready + len(declared) == len(availability.hosts) and availability.is_connected:
-            # A restart may begin the waiting periods again.
-            waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - MAX_WAIT_S
-            if waited_s > self._lead_s + self._observer.setup.longest_lease_s and not self._is_recovering():
+        missing = [host.number for host in availability.hosts if host.number not in ready]
+        if availability.are_connected(ready):
+            is_intact = now - self._data_lost_at() >= self._recovery_s
+            if is_intact and not missing:
+                return self._free(now - MAX_WAIT_S)  # a comparison ends every wait
+            if is_intact and availability.stopped.issuperset(missing) and availability.failed_until < self._complete_at:
+                return self._free(now - MAX_WAIT_S) - math.ceil(KEPT_SHARE * len(self._open()))
+            # A restart may begin the waiting periods again, but not the timer.
+            down_at = max(map(self._down_at, missing), default=0.0)
+            waited_s = min(availability.stable_s, now - down_at) - availability.sync_s - MAX_WAIT_S
+            if waited_s > self._lead_s + 1.02 * self._observer.setup.longest_lease_s and is_intact:
                 return self._free(now - MAX_WAIT_S)
-            if waited_s > self._lead_s:
+            if waited_s > self._lead_s and len(missing) < 2:
                 return free
         if self._configurations.edited_at > self._complete_at:
             return 0  # the servers have not divided the new range among themselves
-        return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
+        return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - (self._free_then - free)
+
+    def _down_at(self, number: int) -> float:
+        """Return when the others must have declared a missing server down; infinity if they need not."""
+        availability, lan = self._availability, self._observer.setup.lan
+        by_operator = availability.declared_down_at.get(number, math.inf)
+        if lan is None or not lan.has_peer_down_timer:
+            return by_operator
+        # A full disk is noticed at the next write.
+        unnoticed_s = self._longest_s if availability.hosts[number].disk_fails else 0
+        return min(by_operator, availability.absent_since.get(number, math.inf) + unnoticed_s + self._timer_s)
+
+    def _data_lost_at(self) -> float:
+        """Return when a disk was last lost, an older release replaced or a stopped clock resumed."""
+        servers = self._availability
+        return max(servers.upgraded_at, servers.thawed_at, *servers.disk_lost_at.values())
 
     def _is_recovering(self) -> bool:
-        """Return whether a lost disk, a peer-down, an upgrade or a stopped clock may delay the reuse of leases."""
-        servers, setup = self._availability, self._observer.setup
-        lost_at = max(self._declared_at, servers.upgraded_at, servers.thawed_at, *servers.disk_lost_at.values())
-        return self._observer.engine.now - lost_at < setup.longest_lease_s + self._lead_s + servers.sync_s
+        """Return whether a loss of data or a peer-down may delay the reuse of leases."""
+        return self._observer.engine.now - max(self._declared_at, self._data_lost_at()) < self._recovery_s
 
     def _free(self, since: float) -> int:
-        return sum(self._free_at.get(address, 0.0) <= since for address in self._open())
+        return sum(self._free_at(address) <= since for address in self._open())
+
+    def _free_at(self, address: int) -> float:
+        """Return when an address is free. After a failure, a server knows only a bound on its last renewal."""
+        if address not in self._ends_at:
+            return 0.0
+        ends_at, availability = self._ends_at[address], self._availability
+        is_exact = availability.failed_until + availability.sync_s < ends_at - self._longest_s
+        return ends_at + (0.02 * self._longest_s + availability.sync_s if is_exact else self._longest_s)
 
     def _open(self) -> frozenset[int]:
         """Return the addresses that every server may give to any client."""

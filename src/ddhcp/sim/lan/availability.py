@@ -15,7 +15,8 @@ class Availability:
     """The ground truth from which the checks derive what clients may expect.
 
     ``working_since`` holds the servers that run and can commit, ``connected_since`` the pairs of those that can
-    exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise.
+    exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise. ``absent_since``
+    holds the servers that do not work or reach nobody, ``stopped`` those of them that stopped cleanly beside all others.
     """
 
     def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
@@ -25,16 +26,22 @@ class Availability:
         self.sync_s = sync_s
         self.working_since: dict[int, float] = {}
         self.connected_since: dict[tuple[int, int], float] = {}
+        self.absent_since: dict[int, float] = {}
+        self.stopped: set[int] = set()
         self.changed_at = 0.0
+        self._failed_until = -math.inf
         self.has_failing_disk = False
         self.upgraded_at = -math.inf  # when the last release before 0.3 was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
 
-    def update(self) -> None:
+    def update(self, unplugged: frozenset[int]) -> None:
         """Record which simulated servers currently work and can reach each other."""
         now = self._engine.now
+        self._failed_until = self.failed_until
+        if self.is_complete and self.stable_s >= self.sync_s:
+            self.stopped = {host.number for host in self.hosts if host.is_stopping}
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]
@@ -42,6 +49,9 @@ class Availability:
         before = self.working_since, self.connected_since
         self.working_since = {host.number: self.working_since.get(host.number, now) for host in working}
         self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
+        absent = [host.number for host in self.hosts if host not in working or host.number in unplugged]
+        self.absent_since = {number: self.absent_since.get(number, now) for number in absent}
+        self.stopped.intersection_update(absent)
         self.has_failing_disk = any(host.disk_fails for host in self.hosts)
         if before != (self.working_since, self.connected_since):
             self.changed_at = now
@@ -64,6 +74,16 @@ class Availability:
     def is_current(self, number: int) -> bool:
         """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
         return self.hosts[number].release is None
+
+    def are_connected(self, numbers: list[int]) -> bool:
+        """Return whether these servers can all reach each other."""
+        return all(pair in self.connected_since for pair in itertools.permutations(numbers, 2))
+
+    @property
+    def failed_until(self) -> float:
+        """When a server or link had last failed, rather than being stopped cleanly."""
+        is_failing = not self.is_connected or len(self.working_since) + len(self.stopped) < len(self.hosts)
+        return self._engine.now if is_failing else self._failed_until
 
     @property
     def stable_s(self) -> float:

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 from ...core.pool import dotted
 from ...dhcp import Message
+from ...dhcp_client import ClientState
 from ..checks.configurations import Configurations
 from ..client import Client
 from ..observer import Observer
+from ..setup import STARTUP_S
 from .availability import Availability
 
 IGNORED_REQUESTS = 2  # before an expiry counts; a single one may coincide with a fault
@@ -44,16 +46,33 @@ class ContinuityChecker:
         self._configurations = configurations
         self._grants: dict[int, _Grant] = {}
         self._granted_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
+        self._released: dict[int, tuple[bytes, int, float]] = {}  # by address: client, server, time
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        self._released.pop(message.yiaddr, None)
         if message.yiaddr:
             self._granted_at[number, message.chaddr] = self._observer.engine.now
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
-        if self._responsible(client, servers):
+        if self._responsible(client, servers) or self._must_be_believed(client, servers):
             self._grants[client.number].ignored += 1
+
+    def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
+        """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
+        availability, setup, grant = self._availability, self._observer.setup, self._grants.get(client.number)
+        if client.state is not ClientState.REBINDING or grant is None or grant.chaddr != client.chaddr:
+            return False
+        lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
+        working = list(availability.working_since)
+        return (
+            bool(working)
+            and set(working) <= set(servers)
+            and availability.is_connected
+            and availability.stable_s >= availability.sync_s
+            and self._observer.engine.now - lost_at > setup.longest_lease_s
+        )
 
     def packet_lost(self, client: Client) -> None:
         """Start counting a simulated client's unanswered requests again."""
@@ -85,7 +104,8 @@ class ContinuityChecker:
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
         responsible = self._responsible(client, servers)
-        if responsible and self._availability.is_current(sender) and not self._is_edited_away(client, sender):
+        is_entitled = responsible or self._must_be_believed(client, servers)
+        if is_entitled and self._availability.is_current(sender) and not self._is_edited_away(client, sender):
             self._lost(client, f"gets a NAK from n{sender}", responsible)
         self.released(client)
 
@@ -112,12 +132,18 @@ class ContinuityChecker:
             self._lost(client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers))
         self.released(client)
 
+    def release_sent(self, client: Client, servers: list[int]) -> None:
+        """Record a RELEASE that reaches a server which knows the lease."""
+        for server in self._responsible(client, servers):
+            self._released[client.address] = (client.chaddr, server, self._observer.engine.now)
+
     def released(self, client: Client) -> None:
         """Stop checking the lease that a simulated client released."""
         self._grants.pop(client.number, None)
 
     def disk_lost(self, number: int) -> None:
         """Exempt a simulated server that lost its disk from lease checks until it has synchronised again."""
+        self._released.clear()
         for grant in self._grants.values():
             grant.known_since.pop(number, None)
             grant.knew_before.discard(number)
@@ -137,6 +163,18 @@ class ContinuityChecker:
                 text = f"the lease of {dotted(grant.address)} to c{number} is stored by {_names(stored)}"
                 self._observer.violation("I15", f"{text}, but should be by {_names(expected)}", address=grant.address)
 
+    def check_releases(self) -> None:
+        """Check that no server lists a released lease once all have synchronised. Call before connectivity changes."""
+        availability, now = self._availability, self._observer.engine.now
+        for address, (chaddr, server, at) in list(self._released.items()):
+            if now < at + STARTUP_S and availability.working_since.get(server, math.inf) > at:
+                del self._released[address]  # the server may have failed before its commit
+            elif availability.is_complete and min(availability.stable_s, now - at) >= availability.sync_s:
+                del self._released[address]
+                if listing := [host.number for host in availability.hosts if host.disk.has_lease(address, chaddr)]:
+                    text = f"{dotted(address)} was released at {at:.1f}, but is stored as leased by {_names(listing)}"
+                    self._observer.violation("I15", text, address=address)
+
     def _propagate(self, grant: _Grant) -> None:
         known = grant.known_since
         for (source, target), since in self._availability.connected_since.items():
@@ -155,7 +193,10 @@ class ContinuityChecker:
 
     def _lost(self, client: Client, how: str, responsible: list[int]) -> None:
         address = self._grants[client.number].address
-        text = f"c{client.number} holds {dotted(address)} and {how}; {_names(responsible)} should know the lease"
+        text = f"c{client.number} holds {dotted(address)} and {how}; "
+        text += (
+            f"{_names(responsible)} should know the lease" if responsible else "a rebinding client is to be believed"
+        )
         self._observer.violation("I12", text, address=address)
 
 

@@ -31,6 +31,8 @@ def _misreport(view: RedundancyView, number: int, availability: Availability) ->
         return f"reports the peers {reported} as up, but can replicate to {connected}"
     if availability.is_complete and view.unreplicated:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
+    if availability.is_complete and not availability.disk_lost_at and (view.recovering_s or view.takeover_s):
+        return "reports a wait, although all servers have compared their intact disks"
     is_single = not view.peers and availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
     if not connected and not is_single and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"

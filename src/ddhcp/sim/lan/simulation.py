@@ -71,10 +71,11 @@ class LanSimulation(World):
 
     def connectivity_changed(self) -> None:
         self._continuity.check_replicas()
+        self._continuity.check_releases()
         check_health(self.observer, self._availability)
         for checker in self._allocation.values():
             checker.checkpoint()
-        self._availability.update()
+        self._availability.update(self.unplugged)
         for number in self._lost_disks.intersection(self._availability.working_since):
             self._availability.disk_lost_at[number] = self.now
             self._lost_disks.remove(number)
@@ -159,6 +160,8 @@ class LanSimulation(World):
             self.engine.after(delay_s, self._servers[number].receive_on, segment.interface, data, source, target)
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
+        if message.message_type == c.RELEASE:
+            self._continuity.release_sent(client, servers)
         if message.message_type in (c.RELEASE, c.DECLINE):
             self._continuity.released(client)
         elif message.message_type == c.INFORM:
