@@ -34,6 +34,7 @@ class RecordingReceiver:
     def __init__(self, number: int, engine: Engine) -> None:
         self.number = number
         self.address = bytes(15) + bytes((number,))
+        self.routed_address = b""
         self.is_on_link = True
         self.joins_ddhcp_group = True
         self.received_at: list[float] = []

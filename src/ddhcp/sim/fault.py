@@ -26,6 +26,8 @@ EDIT = "edit"  # machines get version ``value`` of the configuration, and reload
 VISITS = "visits"  # each client is a series of devices that stay briefly, one in ``value`` seconds on average
 RELEASE = "release"  # clients release their leases and go offline
 NEW_MAC = "new-mac"  # a machine's interfaces get other MACs and link-local addresses, whether it runs or not
+CLONE = "clone"  # the first machine, which is off, is replaced by a copy of the second with MACs of its own
+RETIRE = "retire"  # the operator retires a machine's node: the one that it ran before it was replaced, if it was
 UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
 
 # Kinds that are the ordinary life of a network, and excuse nothing.

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from .client import Client
 from .disk import Disk
 from .fault import (
+    CLONE,
     EDIT,
     FREEZE,
     HARMLESS,
@@ -17,6 +18,7 @@ from .fault import (
     PEER_DOWN,
     PERMANENT,
     RELEASE,
+    RETIRE,
     ROLLBACK,
     RUSH,
     SNAPSHOT,
@@ -51,10 +53,11 @@ class FaultInjector:
             "garbage": self._garbage, RUSH: self._rush, MOVE: self._move, LEAVE: self._leave, FREEZE: self._freeze,
             SNAPSHOT: self._snapshot, ROLLBACK: self._rollback, SPLIT: self._split, PEER_DOWN: self._peer_down,
             UPGRADE: self._upgrade, EDIT: self._edit, VISITS: self._visits, UNPLUG: self._unplug,
-            RELEASE: self._leave, NEW_MAC: self._new_mac,
+            RELEASE: self._leave, NEW_MAC: self._new_mac, CLONE: self._clone, RETIRE: self._retire,
         }  # fmt: skip
         self._impairments: dict[int, Fault] = {}
         self._snapshots: dict[int, Disk] = {}
+        self._replaced: dict[int, bytes] = {}  # by machine: the identity of the node that it ran before
 
     def schedule(self, faults: list[Fault]) -> None:
         """Schedule the start of each simulated fault."""
@@ -194,6 +197,17 @@ class FaultInjector:
         for host in self._simulation.ddhcp_hosts():
             if host.number in fault.nodes:
                 host.change_mac()
+
+    def _clone(self, fault: Fault, number: int) -> None:
+        clone, original = (self._simulation.ddhcp_hosts()[node] for node in fault.nodes)
+        if not clone.is_up:
+            self._replaced[clone.number] = clone.identity
+            self._simulation.replace_disk(clone.number, original.disk.copy())
+            clone.change_mac()
+
+    def _retire(self, fault: Fault, number: int) -> None:
+        (node,) = fault.nodes
+        self._simulation.retire(node, self._replaced.pop(node, self._simulation.hosts[node].identity))
 
     def _peer_down(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes

@@ -23,6 +23,7 @@ from .older_releases import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
+from .topology import routed_address_of
 from .trace import describe
 
 CLIENT_LINK = "client0"
@@ -106,6 +107,12 @@ class DdhcpHost(Host):
         self.feed(self.disk.start_event())
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
+        if self.routed_address:  # naming one member is enough
+            self.feed(e.PeersNamed((routed_address_of(0 if self.number else 1),)))
+
+    @property
+    def identity(self) -> bytes:
+        return self.address if self.disk.node is None else self.disk.node.address
 
     @property
     def replicates(self) -> bool:

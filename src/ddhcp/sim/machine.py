@@ -14,6 +14,7 @@ from .engine import Engine
 from .network import Network
 from .observer import Observer
 from .setup import Setup
+from .topology import routed_address_of
 
 SOCKET_QUEUE = 256  # datagrams queued for a paused process; the rest are dropped
 
@@ -64,6 +65,7 @@ class Host:
         self.setup = setup
         self.mac = mac_of(number)
         self.address = address_of(number)
+        self.routed_address = routed_address_of(number) if setup.lan is not None and setup.lan.is_routed else b""
         self.clock = HostClock()
         self.joins_ddhcp_group = False
         self.is_up = False
@@ -74,6 +76,11 @@ class Host:
         self.disk_fails = False
         self.incarnation = 0
         self._queue: list[Callable[[], None]] = []
+
+    @property
+    def identity(self) -> bytes:
+        """The 16 bytes by which peers know the node."""
+        return self.address
 
     # --- control and input ------------------------------------------------------------------------
 
@@ -157,7 +164,8 @@ class Host:
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
         """Multicast a datagram to all simulated nodes, or only to the ddhcp nodes of this version."""
         self.observer.swarm_sent(self.number, data, None, self.clock.rate)
-        self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
+        if not self.routed_address:  # otherwise it is alone on its link
+            self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
     def unicast_to_all(self, data: bytes, destinations: Iterable[bytes]) -> None:
         """Emulate a multicast to peers with one unicast per destination."""
@@ -168,7 +176,7 @@ class Host:
     def unicast(self, data: bytes, destination: bytes) -> None:
         """Send a datagram to one peer."""
         self.observer.swarm_sent(self.number, data, destination, self.clock.rate)
-        self.network.unicast(self.number, data, self.address, destination)
+        self.network.unicast(self.number, data, self.routed_address or self.address, destination)
 
     def reply(self, payload: bytes) -> None:
         """Send a datagram to a simulated client."""

@@ -22,6 +22,7 @@ class Receiver(Protocol):
 
     number: int
     address: bytes
+    routed_address: bytes  # if it has one, it shares no link with the others
     is_on_link: bool
     joins_ddhcp_group: bool
 
@@ -66,7 +67,7 @@ class Network:
     def attach(self, receiver: Receiver) -> None:
         """Add an interface to the simulated network, or update its address and multicast group membership."""
         self._receivers[receiver.number] = receiver
-        self._by_address[receiver.address] = receiver
+        self._by_address[receiver.routed_address or receiver.address] = receiver
         self._others.clear()
 
     def is_cut(self, sender: int, receiver: int) -> bool:
@@ -90,7 +91,7 @@ class Network:
         self.unicasts += 1
         receiver = self._by_address.get(destination)
         faults = self.unicast_faults
-        if receiver is None or receiver.address != destination:
+        if receiver is None or destination not in (receiver.address, receiver.routed_address):
             return
         if self.cuts and self.is_cut(sender, receiver.number):
             return

@@ -10,10 +10,12 @@ from ..core import NodeConfig, Pool
 from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
 from ..core.policy import Policy
 from ..core.safeguards import Safeguard
+from ..swarm import Key, KeyRing
 from .client_behaviour import Behaviour
 from .fault import FAULT_KINDS, Fault
 from .topology import Lan, Segment, policy_of
 
+_KEY = Key.derive(b"a simulated swarm's key")  # routed peers need one
 STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
 
 # Remedies that the driver implements.
@@ -162,6 +164,7 @@ class Setup:
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
             policy=policy_of(segments) if self.lan or version else Policy(),
+            keys=KeyRing(_KEY, (_KEY,)) if self.lan and self.lan.is_routed else None,
             without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
         )
 

@@ -11,8 +11,14 @@ PREFIX_LEN = 24
 FIRST_SERVER = 2  # host number of server 0 in every network; the router has 1
 UPLINK = "uplink"  # the interface on which relayed requests arrive
 UPLINK_PREFIX = 0xC0000200  # 192.0.2.0/24
+FIRST_LOCATION = 0xAC140000  # 172.20.0.0/24; each further server has the next /24
 STATIC_MAC = b"\x02\xff\xff\0\0\x01"  # of the devices that do not use DHCP
 VENDOR_CLASS = b"phone"  # option 60 of the clients that form a class
+
+
+def routed_address_of(number: int) -> bytes:
+    """Return the IPv4-mapped address of a server in a location of its own."""
+    return bytes(10) + b"\xff\xff" + (FIRST_LOCATION + (number << 8) + FIRST_SERVER).to_bytes(4, "big")
 
 
 def is_in_class(number: int) -> bool:
@@ -31,7 +37,8 @@ class Segment:
 
     ``reservations``: (client number, address) pairs. ``class_addresses``: only for the clients of ``VENDOR_CLASS``.
     ``has_subnet``: it is a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``.
-    ``static_address``: that of a device which does not use DHCP, or 0.
+    ``static_address``: that of a device which does not use DHCP, or 0. ``is_remote``: its relay forwards to
+    servers in different networks.
     """
 
     prefix: int
@@ -43,6 +50,7 @@ class Segment:
     class_addresses: range = range(0)
     has_subnet: bool = True
     static_address: int = 0
+    is_remote: bool = False
 
     def reserved_for(self, client: int) -> int | None:
         """Return a simulated client's reserved address, if it has one."""
@@ -79,6 +87,8 @@ class Segment:
 
     def server_address(self, number: int) -> int:
         """Return a simulated server's address on the interface of this network segment."""
+        if self.is_remote:
+            return int.from_bytes(routed_address_of(number)[-4:], "big")
         return (UPLINK_PREFIX if self.is_relayed else self.prefix) + FIRST_SERVER + number
 
     def subnet(self) -> Subnet:
@@ -122,6 +132,11 @@ class Lan:
     has_peer_down_timer: bool = True  # false for the setting "never"
     loss: float = 0.0  # of the packets on every link
     delay_s: float = 0.0  # the longest random delay on every link
+
+    @property
+    def is_routed(self) -> bool:
+        """Whether each server is in a location of its own, and reaches the others by address."""
+        return self.segments[0].is_remote
 
     def client_links(self, number: int, server_link_mac: bytes) -> list[ClientLink]:
         """Return the client interfaces of one server."""

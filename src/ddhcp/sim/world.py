@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable, Sequence
 
 from ..core.effects import SendDhcp
-from ..core.events import DeclarePeerDown, SwarmReceived
+from ..core.events import DeclarePeerDown, RetirePeer, SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
 from ..dhcp_client import ClientState
@@ -302,10 +302,18 @@ class World:
             host.reconfigure(self.setup.node_config(version))
 
     def declare_down(self, number: int) -> None:
-        """Run the operator's peer-down command for a node on all others."""
-        for host in self.ddhcp_hosts():
-            if host.number != number:
-                host.feed(DeclarePeerDown(self.hosts[number].address))
+        """Run the operator's peer-down command for a node: on one other, or on all if some run an older release."""
+        others = self._running_beside(number)
+        for host in others if self.older else others[:1]:
+            host.feed(DeclarePeerDown(self.hosts[number].identity))
+
+    def retire(self, number: int, identity: bytes) -> None:
+        """Run the operator's retire command on one machine, for a node that machine ``number`` ran."""
+        for host in self._running_beside(number)[:1]:
+            host.feed(RetirePeer(identity))
+
+    def _running_beside(self, number: int) -> list[DdhcpHost]:
+        return [host for host in self.ddhcp_hosts() if host.number != number and host.is_up and not host.is_paused]
 
     def kill_at_commit(self, number: int, how: str) -> None:
         """Kill a simulated node ``"before"`` or ``"after"`` its next lease store commit."""

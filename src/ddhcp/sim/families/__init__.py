@@ -9,7 +9,7 @@ from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .edits import draw_mesh_edits
 from .family import Family, Fixed
-from .lan import ANY, CLOCKS, DISKS, EDITS, MAINTENANCE, PARTITIONS, SEQUELS, WITHOUT_DATA_LOSS, LanFamily
+from .lan import ANY, CLOCKS, DISKS, EDITS, IDENTITY, MAINTENANCE, PARTITIONS, SEQUELS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
 from .ordinary import draw_setup
@@ -47,8 +47,12 @@ LAN_FAMILIES = {
         "LAN: long maintenance, disks that stay full, and failures that follow failures",
     LanFamily("stale", ((Script.stale_server_boots_first,),), never_share=0.0, probe_share=1.0):
         "LAN: after a blackout, a server that was declared down starts first",
-    LanFamily("identity", ((Script.new_macs,), (Script.new_macs, *MAINTENANCE)), is_untidy=True):
-        "LAN: servers get new MACs and link-local addresses",
+    LanFamily("identity", (IDENTITY, IDENTITY, (*MAINTENANCE, Script.retirement)), death_share=0.0, is_untidy=True):
+        "LAN: servers get new MACs, are replaced by clones, or are retired",
+    LanFamily(
+        "routed", ((Script.server_link_failure,), (*MAINTENANCE, Script.peer_down, Script.new_macs)), cable_share=0.0,
+        never_share=0.0, loss_share=1.0, is_untidy=True, is_routed=True,
+    ): "LAN: servers in different locations name each other, and the route fails",
 }  # fmt: skip
 
 FAMILIES = {

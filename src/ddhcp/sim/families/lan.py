@@ -33,6 +33,7 @@ SEQUELS = (
     Script.maintenance, Script.disk_stays_full, Script.unplug, Script.death_during_cut, Script.restless_survivor,
     Script.rolling_restarts, Script.release_while_off,
 )  # fmt: skip
+IDENTITY = (Script.new_macs, Script.new_macs, Script.replacement_by_clone)
 EDITS = (Script.edit, Script.edit, Script.edit, Script.missed_edit)
 
 
@@ -41,7 +42,7 @@ class LanFamily:
     """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run.
 
     ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with
-    its range and all defaults.
+    its range and all defaults. ``is_routed``: each server is in a location of its own, and the clients behind a relay.
     """
 
     name: str
@@ -56,6 +57,7 @@ class LanFamily:
     probe_share: float = 0.5
     is_untidy: bool = False
     is_readme: bool = False
+    is_routed: bool = False
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
         """Generate the simulation setup of a seed. Raises ValueError."""
@@ -77,8 +79,12 @@ class LanFamily:
         is_limited = "older" in fixed and not older_release(str(fixed["older"])).replicates
         if self.segments > 1 and is_limited:
             raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
-        # They also cap leases at 18 hours.
+        if self.is_routed and "older" in fixed:
+            raise ValueError("older releases cannot reach peers by address; leave out --older")
+        # Releases before 0.3 cap leases at 18 hours.
         leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not is_limited]
+        if self.is_routed:  # these nodes wake every few seconds, whatever the heartbeat interval
+            leases_s = [lease_s for lease_s in leases_s if lease_s <= 2 * HOUR_S]
         lease_s = chosen(fixed, "lease_s", DEFAULT_LEASE_TIME_S if self.is_readme else rng.choice(leases_s))
         segments: list[Segment] = []
         for position in range(self.segments):
@@ -136,7 +142,8 @@ class LanFamily:
             return Segment(prefix, addresses, lease_s, clients, has_subnet=False, static_address=rng.choice(addresses))
         reserved = rng.sample(rng.choice((addresses, usable)), min(count // 3, rng.choice((0, 2, 4))))
         reservations = tuple(zip(clients, reserved, strict=False))
-        return Segment(prefix, addresses, lease_s, clients, reservations, rng.random() < self.relay_share)
+        is_relayed = rng.random() < self.relay_share or self.is_routed
+        return Segment(prefix, addresses, lease_s, clients, reservations, is_relayed, is_remote=self.is_routed)
 
 
 def _visitors(setup: Setup) -> tuple[int, ...]:

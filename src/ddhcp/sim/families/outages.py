@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from ..fault import (
+    CLONE,
     EDIT,
     FREEZE,
     MOVE,
@@ -15,6 +16,7 @@ from ..fault import (
     PEER_DOWN,
     PERMANENT,
     RELEASE,
+    RETIRE,
     ROLLBACK,
     RUSH,
     SNAPSHOT,
@@ -215,6 +217,24 @@ class Script:
                 self._add(kind, server, self.at, STOP_S + length_s)
             self._add(NEW_MAC, server, self.at + STOP_S)
         self._pass(2 * STOP_S + length_s)
+
+    def replacement_by_clone(self) -> None:
+        """Schedule the death of a server, its replacement by a copy of another, and its retirement before or after."""
+        server, length_s = self._server(), 2 * self._calm_s + self._length(BELOW_TIMER)
+        back_at = self.at + length_s
+        self._faults.append(
+            Fault(CLONE, back_at - 1.0, back_at - 1.0, (server, self._rng.choice(self._others(server))))
+        )
+        self._add(RETIRE, server, self._rng.choice((self.at + self._calm_s, back_at + 20.0)))
+        self._outage("crash", server, length_s)
+        self.at += 20.0
+
+    def retirement(self) -> None:
+        """Schedule the permanent stop or failure of a server, which the operator then retires. Must come last."""
+        server = self._server()
+        self._faults.append(Fault(self._rng.choice(("stop", "crash")), self.at, math.inf, (server,), PERMANENT))
+        self._add(RETIRE, server, self.at + self._calm_s)
+        self._pass(2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 2.5)))
 
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""

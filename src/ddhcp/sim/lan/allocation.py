@@ -130,7 +130,7 @@ class AllocationChecker:
         missing = [host.number for host in availability.hosts if host.number not in ready]
         if availability.are_connected(ready):
             is_intact = now - self._data_lost_at() >= self._recovery_s
-            if is_intact and not missing:
+            if is_intact and not missing and availability.is_all_current:
                 return self._free(now - MAX_WAIT_S)  # a comparison ends every wait
             if is_intact and availability.stopped.issuperset(missing) and availability.failed_until < self._complete_at:
                 return self._free(now - MAX_WAIT_S) - math.ceil(KEPT_SHARE * len(self._open()))
@@ -149,7 +149,7 @@ class AllocationChecker:
         """Return when the others must have declared a missing server down; infinity if they need not."""
         availability, lan = self._availability, self._observer.setup.lan
         by_operator = availability.declared_down_at.get(number, math.inf)
-        if lan is None or not lan.has_peer_down_timer:
+        if lan is None or not lan.has_peer_down_timer or lan.is_routed or not availability.is_all_current:
             return by_operator
         # A full disk is noticed at the next write.
         unnoticed_s = self._longest_s if availability.hosts[number].disk_fails else 0

@@ -16,7 +16,7 @@ class Availability:
 
     ``working_since`` holds the servers that run and can commit, ``connected_since`` the pairs of those that can
     exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise. ``absent_since``
-    holds the servers that do not work or reach nobody, ``stopped`` those of them that stopped cleanly beside all others.
+    holds the servers that do not work or reach nobody, ``stopped`` those that stopped cleanly beside all others.
     """
 
     def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
@@ -33,6 +33,8 @@ class Availability:
         self.has_failing_disk = False
         self.upgraded_at = -math.inf  # when the last release before 0.3 was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
+        self.replaced: set[bytes] = set()  # the identities on disks that were replaced
+        self.retired: set[bytes] = set()
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
 
@@ -40,7 +42,7 @@ class Availability:
         """Record which simulated servers currently work and can reach each other."""
         now = self._engine.now
         self._failed_until = self.failed_until
-        if self.is_complete and self.stable_s >= self.sync_s:
+        if self.is_complete and self.stable_s >= self.sync_s and self.is_all_current:
             self.stopped = {host.number for host in self.hosts if host.is_stopping}
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
@@ -78,6 +80,11 @@ class Availability:
     def are_connected(self, numbers: list[int]) -> bool:
         """Return whether these servers can all reach each other."""
         return all(pair in self.connected_since for pair in itertools.permutations(numbers, 2))
+
+    @property
+    def is_all_current(self) -> bool:
+        """Whether no server runs an older release, which knows neither resignation nor belief."""
+        return all(host.release is None for host in self.hosts)
 
     @property
     def failed_until(self) -> float:

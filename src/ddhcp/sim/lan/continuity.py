@@ -68,6 +68,7 @@ class ContinuityChecker:
         working = list(availability.working_since)
         return (
             bool(working)
+            and availability.is_all_current
             and set(working) <= set(servers)
             and availability.is_connected
             and availability.stable_s >= availability.sync_s
@@ -134,7 +135,7 @@ class ContinuityChecker:
 
     def release_sent(self, client: Client, servers: list[int]) -> None:
         """Record a RELEASE that reaches a server which knows the lease."""
-        for server in self._responsible(client, servers):
+        for server in self._responsible(client, servers) if self._availability.is_all_current else ():
             self._released[client.address] = (client.chaddr, server, self._observer.engine.now)
 
     def released(self, client: Client) -> None:

@@ -6,6 +6,7 @@ from ...core import Node
 from ...core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ...core.views import RedundancyView
 from ..observer import Observer
+from ..trace import describe
 from .availability import Availability
 
 
@@ -25,15 +26,20 @@ def check_health(observer: Observer, availability: Availability) -> None:
 def _misreport(view: RedundancyView, number: int, availability: Availability) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
-    reported = [host.number for host in availability.hosts if host.address in shown_up]
+    reported = [host.number for host in availability.hosts if host.identity in shown_up]
     connected = sorted(peer for server, peer in availability.connected_since if server == number)
     if reported != connected:
         return f"reports the peers {reported} as up, but can replicate to {connected}"
+    existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
+    if availability.is_all_current and (ghosts := [x.address for x in view.peers if x.address not in existing]):
+        return f"lists {describe(ghosts)}, which is retired or never was another server"
     if availability.is_complete and view.unreplicated:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
-    if availability.is_complete and not availability.disk_lost_at and (view.recovering_s or view.takeover_s):
+    is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
+    if is_intact and (view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)):
         return "reports a wait, although all servers have compared their intact disks"
-    is_single = not view.peers and availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
+    is_forgotten = availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
+    is_single = not view.peers and (is_forgotten or bool(availability.retired))
     if not connected and not is_single and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
     return ""

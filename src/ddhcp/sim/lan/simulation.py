@@ -10,6 +10,7 @@ from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
 from ..client import CLIENT_DELAY_S, Client
+from ..disk import Disk
 from ..fault import Fault
 from ..fault_injector import FaultInjector
 from ..machine import Host
@@ -84,6 +85,10 @@ class LanSimulation(World):
         super().thaw(number, seconds)
         self._availability.thawed_at = self.now
 
+    def replace_disk(self, number: int, disk: Disk) -> None:
+        self._availability.replaced.add(self.hosts[number].identity)
+        super().replace_disk(number, disk)
+
     def disk_lost(self, number: int) -> None:
         self._continuity.disk_lost(number)
         self._lost_disks.add(number)
@@ -91,6 +96,18 @@ class LanSimulation(World):
     def declare_down(self, number: int) -> None:
         if not self.hosts[number].is_up or self.hosts[number].disk_fails:
             super().declare_down(number)
+            self._availability.declared_down_at[number] = self.now
+
+    def retire(self, number: int, identity: bytes) -> None:
+        host = self.hosts[number]
+        if host.is_up and host.identity == identity:
+            return  # the command refuses that
+        super().retire(number, identity)
+        self._availability.retired.add(identity)
+        self._availability.changed_at = self.now
+        if host.is_up:
+            self._availability.disk_lost_at[number] = self.now  # the waits for the former node begin
+        else:
             self._availability.declared_down_at[number] = self.now
 
     # --- the client networks --------------------------------------------------------------------
