@@ -197,6 +197,8 @@ class Node:
             components.announcer.announce_last(now)
         components.persisted_claims.save_all()
         resigns = components.resignation.resign()
+        if resigns:  # which changes the state of its blocks
+            components.supervisor.review_all()
         if self._peers.partners:
             components.persisted_peers.save_silences(now)
             components.absences.note_alive(now)

@@ -83,6 +83,10 @@ class Channel:
 
     def restart(self, incarnation: bytes, now: float) -> None:
         """Expect a new replication stream from a peer that has restarted."""
+        # This node restores an unreplicated lease, which opens the channel before the peer's row is read. The peer has
+        # kept running, and would take the stored sequence as proof that its disk was rolled back (rule 7).
+        if not self.incarnation:
+            self._remembered = self.peer.sequence
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
         self._early.clear()
