@@ -140,6 +140,8 @@ REGRESSIONS = {
     "a dismissed replica is never taken again": ("ordinary", 12, {}),
     "an address is offered and refused by a node that missed its claim": ("rush", 80201, {}),
     "a block stays closed when its claim is refreshed after a stopped clock": ("paused", 80203, {}),
+    "a crash makes the partners believe that their disks were rolled back": ("recovery", 0, {}),
+    "a resignation leaves blocks open": ("recovery", 1, {}),
 }
 
 
