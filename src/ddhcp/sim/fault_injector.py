@@ -203,6 +203,7 @@ class FaultInjector:
         if not clone.is_up:
             self._replaced[clone.number] = clone.identity
             self._simulation.replace_disk(clone.number, original.disk.copy())
+            clone.copy_clock(original)
             clone.change_mac()
 
     def _retire(self, fault: Fault, number: int) -> None:

@@ -161,6 +161,11 @@ class DdhcpHost(Host):
         else:
             self.feed(event)
 
+    def copy_clock(self, original: DdhcpHost) -> None:
+        """Continue another machine's clock, on which the times of a copied disk were read."""
+        self.clock.offset_s += original.now() - self.clock.boot_time(self.engine.now)
+        self._latest = -math.inf
+
     def change_mac(self) -> None:
         """Give the machine's interfaces new MACs, and the server link the link-local address that follows from that."""
         self._macs += 1
