@@ -496,6 +496,7 @@ def test_every_counter_maps_to_a_metric() -> None:
     [
         ("8067", ListenAddress("127.0.0.1", 8067, None)),
         ("0.0.0.0:80", ListenAddress("0.0.0.0", 80, None)),
+        ("0.0.0.0%br-lan.7:80", ListenAddress("0.0.0.0", 80, None, "br-lan.7")),
         ("[::1]:8067", ListenAddress("::1", 8067, None)),
         ("unix:/run/x", ListenAddress(None, 0, "/run/x")),
     ],
@@ -505,7 +506,9 @@ def test_listen_addresses_are_parsed(text: str, listen: ListenAddress) -> None:
     assert parse_listen(str(listen)) == listen
 
 
-@pytest.mark.parametrize("text", ["", "localhost:80", "1.2.3.4:x", "1.2.3.4:70000", "unix:", ":", "1.2.3:80", "80:"])
+@pytest.mark.parametrize(
+    "text", ["", "localhost:80", "1.2.3.4:x", "1.2.3.4:70000", "unix:", ":", "1.2.3:80", "80:", "0.0.0.0%:80"]
+)
 def test_invalid_listen_addresses_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"port|ADDRESS|unix"):
         parse_listen(text)

@@ -488,7 +488,8 @@ def test_each_replication_state_has_its_headline(site: Site, page: Page) -> None
         ([], 9, "Not redundant", "No peer shares"),
     ):
         peers = [
-            {"name": f"peer-{n}", "state": state, "silent_s": 5, "partner": True} for n, state in enumerate(states)
+            {"name": f"peer-{n}", "state": state, "silent_s": 5, "partner": True, "phase": "normal"}
+            for n, state in enumerate(states)
         ]
         status["redundancy"] = {"leases": 9, "unreplicated": unreplicated, "peers": peers}
         page.reload()

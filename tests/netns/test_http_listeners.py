@@ -94,6 +94,23 @@ def test_a_listen_address_is_reachable_only_through_its_own_interface(make_mesh:
     wait_until(lambda: status() == 403, PATIENCE_S, "HTTP on the new interface")
 
 
+def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh: Callable[[int], Mesh]) -> None:
+    mesh = make_mesh(1)
+    namespace = layout.node_namespace(0)
+    add_management_link(namespace, with_address=False)
+    node = mesh.start(0, "-L", "--http", "0.0.0.0%mgmt1:8067")
+    wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
+    ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
+    assert status() == 401
+    ip(f"link add other0 type veth peer name other1 netns {namespace}")
+    ip(f"-n {namespace} addr add 10.98.0.1/24 dev other1")
+    ip(f"-n {namespace} link set other1 up")
+    ip("addr add 10.98.0.2/24 dev other0")
+    ip("link set other0 up")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("10.98.0.1", 8067), PATIENCE_S)
+
+
 def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)

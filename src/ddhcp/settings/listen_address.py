@@ -8,19 +8,26 @@ from dataclasses import dataclass
 
 UNIX_PREFIX = "unix:"
 LOOPBACK = "127.0.0.1"
+ANY = "0.0.0.0"
 
 
 @dataclass(frozen=True, slots=True)
 class ListenAddress:
-    """The HTTP server's listen address: an IP address and port, or the path of a UNIX socket."""
+    """The HTTP server's listen address: an IP address and port, or the path of a UNIX socket.
+
+    ``interface``: the only one on which the address 0.0.0.0 is served.
+    """
 
     host: str | None
     port: int
     path: str | None
+    interface: str | None = None
 
     def __str__(self) -> str:
         if self.path is not None:
             return UNIX_PREFIX + self.path
+        if self.interface is not None:
+            return f"{self.host}%{self.interface}:{self.port}"
         return (
             f"[{self.host}]:{self.port}" if self.host is not None and ":" in self.host else f"{self.host}:{self.port}"
         )
@@ -29,7 +36,8 @@ class ListenAddress:
 def parse_listen(text: str) -> ListenAddress:
     """Parse an HTTP listen address. Raises ValueError with a one-line reason.
 
-    The forms are ``PORT`` (on loopback), ``ADDRESS:PORT``, ``[ADDRESS]:PORT`` and ``unix:PATH``.
+    The forms are ``PORT`` (on loopback), ``ADDRESS:PORT``, ``[ADDRESS]:PORT``, ``0.0.0.0%INTERFACE:PORT`` and
+    ``unix:PATH``.
     """
     if text.startswith(UNIX_PREFIX):
         path = text.removeprefix(UNIX_PREFIX)
@@ -40,8 +48,9 @@ def parse_listen(text: str) -> ListenAddress:
     host = host if colon else LOOPBACK
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
+    interface = host.removeprefix(f"{ANY}%") if host.startswith(f"{ANY}%") else ""
     try:
-        address = ipaddress.ip_address(host)
+        address = ipaddress.ip_address(ANY if interface else host)
     except ValueError:
         raise ValueError(
             f"{text[:60]!r} is not ADDRESS:PORT (127.0.0.1:8067, [::1]:8067), PORT alone, or unix:PATH"
@@ -49,4 +58,4 @@ def parse_listen(text: str) -> ListenAddress:
     if not (port.isascii() and port.isdigit() and len(port) <= 5 and 0 <= int(port) <= 65535):
         hint = "" if colon else "; write ADDRESS:PORT, for example 127.0.0.1:8067"
         raise ValueError(f"port {port[:20]!r} is not a number up to 65535{hint}")
-    return ListenAddress(str(address), int(port), None)
+    return ListenAddress(str(address), int(port), None, interface or None)

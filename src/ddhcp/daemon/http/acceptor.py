@@ -42,7 +42,7 @@ class Acceptor:
             if listen.host is None:
                 self._listeners.append(UnixListener(listen.path or ""))
             else:
-                for device in devices(listen.host):
+                for device in devices(listen.host, listen.interface):
                     port = self.address[1] if self._listeners else listen.port
                     self._listeners.append(TcpListener(listen.host, port, device))
         except OSError as error:

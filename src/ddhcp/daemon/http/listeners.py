@@ -110,7 +110,7 @@ class UnixListener(Listener):
             self._path.unlink()
 
 
-def devices(host: str) -> tuple[str | None, ...]:
+def devices(host: str, interface: str | None) -> tuple[str | None, ...]:
     """Return the interfaces on which to accept connections to an address; None stands for all.
 
     Linux accepts a local address on every interface (weak host model, RFC 1122 3.3.4.2), which would expose a
@@ -120,7 +120,7 @@ def devices(host: str) -> tuple[str | None, ...]:
     address = ipaddress.ip_address(host)
     scope = getattr(address, "scope_id", None)
     if address.is_unspecified:
-        return (None,)
+        return (None,) if interface is None else tuple(dict.fromkeys((interface, _LOOPBACK)))
     if address.is_loopback:
         return (_LOOPBACK,)
     if scope:

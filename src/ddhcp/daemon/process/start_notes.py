@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ...control_protocol.protocol import default_socket_path
 from ...settings import Settings, schema
-from ...settings.listen_address import ListenAddress, parse_listen
+from ...settings.listen_address import LOOPBACK, ListenAddress, parse_listen
 from ...store.location import other_stores
 from ..logs.event_log import EventLog
 
@@ -29,7 +29,8 @@ def report_start(settings: Settings, control: Path, store: Path | None, log: Eve
 
 def dashboard_url(settings: Settings, address: ListenAddress) -> str:
     """Return the URL of the dashboard at a TCP address."""
-    return f"{'https' if settings[schema.HTTP_CERT_FILE] else 'http'}://{address}/"
+    local = address if address.interface is None else ListenAddress(LOOPBACK, address.port, None)
+    return f"{'https' if settings[schema.HTTP_CERT_FILE] else 'http'}://{local}/"
 
 
 def _dashboard(settings: Settings) -> str:

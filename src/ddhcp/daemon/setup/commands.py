@@ -25,6 +25,7 @@ from ...ctl.connection import CtlError
 from ...ctl.daemon_client import Object
 from ...settings import Settings, combine, load, names, parse, schema
 from ...settings.addresses import RANGE, AddressRange
+from ...settings.listen_address import ANY, ListenAddress
 from ...settings.value_types import toml
 from ...store.location import leased_span
 from ..api.health import FAILING
@@ -257,7 +258,8 @@ class _Setup:
         }
         try:
             require_libraries()
-            values[schema.HTTP_LISTEN.key] = f"{link.address.ip}:{DASHBOARD_PORT}"
+            # By interface, so that the daemon still starts after the machine is renumbered.
+            values[schema.HTTP_LISTEN.key] = str(ListenAddress(ANY, DASHBOARD_PORT, None, link.interface.name))
             values[schema.HTTP_TOKEN_FILE.key] = str(instance.file("token"))
         except StartError as error:
             self._dialogue.warn(f"there is no dashboard: {error}")

@@ -31,17 +31,17 @@ function nodePill(node) {
   return element("li", { class: "pill", "data-state": PILL_STATES[node.state], title: text }, text);
 }
 
-const needsAttention = (peer) => (peer.phase ? peer.phase !== "normal" : peer.state !== "up");
+const needsAttention = (peer) => peer.phase !== "normal";
 
 function partnerRow(peer) {
   const name = nodeName(peer);
   const action = (text, open) => button(text, () => open(peer), { "aria-label": `${text}: ${name}` });
   const ends = peer.ends ? ` Ends in ${peer.ends}.` : "";
   return element("li", {},
-    element("p", {}, element("strong", {}, `${name}: ${peer.phase}. `), plain(peer.meaning ?? "") + ends),
+    element("p", {}, element("strong", {}, `${name}: ${peer.phase}. `), plain(peer.meaning) + ends),
     element("div", { class: "tools" },
       peer.state === "unreachable" ? action("Declare down", declareDown) : "",
-      peer.state !== "up" && peer.meaning ? action("Retire", retire) : ""));
+      peer.state !== "up" ? action("Retire", retire) : ""));
 }
 
 function declareDown(peer) {
@@ -79,6 +79,6 @@ export function renderRedundancy(status) {
   renderList("nodes", nodes.slice(0, MAX_NODES), nodePill);
   // Only what is shown, so that the buttons are not replaced at every refresh.
   const shown = ({ name, address, state, phase, meaning, ends_s: ends }) =>
-    ({ name, address, state, phase: phase ?? state, meaning, ends: ends && duration(ends) });
+    ({ name, address, state, phase, meaning, ends: ends && duration(ends) });
   renderList("partners", (status?.redundancy?.peers ?? []).filter(needsAttention).map(shown), partnerRow);
 }
