@@ -101,7 +101,7 @@ def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh
     node = mesh.start(0, "-L", "--http", "0.0.0.0%mgmt1:8067")
     wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
     ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
-    assert status() == 401
+    assert status() == 403
     ip(f"link add other0 type veth peer name other1 netns {namespace}")
     ip(f"-n {namespace} addr add 10.98.0.1/24 dev other1")
     ip(f"-n {namespace} link set other1 up")
