@@ -121,6 +121,26 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
     assert not any("Traceback" in node.read_log() for node in nodes)
 
 
+def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
+    make_mesh: Callable[[int], Mesh], tmp_path: Path
+) -> None:
+    key = tmp_path / "key"
+    key.write_text("a key for both of these nodes")
+    key.chmod(0o600)
+    settings = QUICK + f'swarm = {{ key-file = "{key}", peers = ["10.0.0.1", "10.0.0.2"] }}'
+    with closing(DdhcpPair(make_mesh(2), tmp_path, settings)) as pair:
+        pair.start(0)
+        (problem,) = wait_until(lambda: pair.status(0).get("problems"), PATIENCE_S, "a warning")
+        assert problem["name"] == "peers-unanswered"
+        assert "10.0.0.2" in problem["text"]
+        assert "10.0.0.1" not in problem["text"]
+        pair.start(1)
+        pair.settle()
+        pair.lan.wait(pair.join(10), PATIENCE_S)
+        assert [pair.status(server)["problems"] for server in SERVERS] == [[], []]
+        assert are_partners(list(pair.lan.mesh.nodes.values()), 10)
+
+
 def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """VRRP's fe80::1 is on one server at its start, and then moves to the other."""
     virtual = f"fe80::1/64 dev {layout.CLIENT_INTERFACE}"
