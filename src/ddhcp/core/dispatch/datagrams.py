@@ -64,7 +64,7 @@ class PeerDispatcher(Component):
         if source == context.address or locator == transport.local:
             context.count("swarm.drop.own")
             if locator != transport.local:
-                self._components.identity.on_own_identity(locator, now)
+                self._components.identity.on_own_identity(data, locator, now)
             return
         if transport.is_checking or not self._components.strangers.can_read(data, source, now):
             return

@@ -153,10 +153,17 @@ class OwnIdentity(Component):
         self._context.effects.append(SendMulticast(data, for_ddhcp=True))
         self._context.effects += [SendUnicast(data, locator) for locator in self._context.transport.destinations()]
 
-    def on_own_identity(self, locator: bytes, now: float) -> None:
+    def on_own_identity(self, data: bytes, locator: bytes, now: float) -> None:
         """Ask the sender of a datagram that bears this node's identity who it is."""
-        if not self._context.config.has_registry:
-            self._send(self._check(now), locator, now)
+        context = self._context
+        if context.config.has_registry:
+            return
+        if context.transport.is_routed(locator):  # anybody can send from there; a clone's multicasts prove the key
+            try:
+                context.authenticator.open_without_session(data, context.address)
+            except DecodeError:
+                return
+        self._send(self._check(now), locator, now)
 
     def on_clone_check(self, data: bytes, source: bytes, locator: bytes, now: float) -> None:
         """Answer or decide a CLONE-CHECK. Only one that names this incarnation is acted on, which defeats replays."""
