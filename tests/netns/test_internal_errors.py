@@ -52,12 +52,18 @@ def distinct(clients: list[DhcpClient]) -> bool:
     return len({client.address for client in clients}) == len(clients)
 
 
-@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize(("servers", "is_routed"), [(1, False), (2, False), (2, True)])
 def test_clients_keep_their_leases_and_new_ones_are_served(
-    make_mesh: Callable[[int], Mesh], tmp_path: Path, servers: int
+    make_mesh: Callable[[int], Mesh], tmp_path: Path, servers: int, is_routed: bool
 ) -> None:
     with closing(Lan(make_mesh(servers))) as lan:
-        links = ("-c", layout.CLIENT_INTERFACE, "-i", layout.CLIENT_INTERFACE, "-L", "-t", "2")
+        links = ["-c", layout.CLIENT_INTERFACE, "-L", "-t", "2"]
+        if is_routed:
+            (tmp_path / "key").write_text("a key for both of these nodes")
+            (tmp_path / "key").chmod(0o600)
+            links += ["-i", "none", "--key-file", str(tmp_path / "key"), "--peer", "10.0.0.1", "--peer", "10.0.0.2"]
+        else:
+            links += ["-i", layout.CLIENT_INTERFACE]
         nodes = [
             lan.mesh.start(realm, *links, "--store", str(tmp_path / f"{realm}.sqlite"), setup=BUG)
             for realm in range(servers)
