@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import BlockIndex, NodeIdentity
 from .records import (
     StoredBlock,
     StoredClaim,
@@ -123,7 +123,7 @@ class AskRegistry:
 
     number: int
     ttl_s: int
-    wanted: tuple[tuple[BlockIndex, bytes], ...] = ()
+    wanted: tuple[tuple[BlockIndex, NodeIdentity], ...] = ()
     unwanted: tuple[BlockIndex, ...] = ()
 
 
@@ -280,7 +280,7 @@ class HeardMemo:
     """
 
     data: bytes
-    source: bytes
+    source: NodeIdentity
     is_trusted: bool
 
 

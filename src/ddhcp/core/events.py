@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import BlockIndex, NodeIdentity
 from .config import NodeConfig
 from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
@@ -203,7 +203,7 @@ class SendMemo:
     """Send a management message to the node at ``destination`` (16 bytes); dropped if that node lacks support."""
 
     data: bytes
-    destination: bytes
+    destination: NodeIdentity
 
 
 @dataclass(slots=True, frozen=True)
@@ -245,8 +245,8 @@ class RegistryAnswered:
     problem: str = ""
     ttl_s: float = 0.0
     standing: tuple[BlockIndex, ...] = ()
-    refused: tuple[tuple[BlockIndex, bytes, bytes], ...] = ()
-    nodes: tuple[bytes, ...] = ()
+    refused: tuple[tuple[BlockIndex, bytes, NodeIdentity], ...] = ()
+    nodes: tuple[NodeIdentity, ...] = ()
     warning: str = ""
 
 
@@ -261,14 +261,14 @@ class SendFailed:
 class DeclarePeerDown:
     """The operator confirms that the node at ``address`` (16 bytes) is not running."""
 
-    address: bytes
+    address: NodeIdentity
 
 
 @dataclass(slots=True, frozen=True)
 class RetirePeer:
     """The operator removes the node at ``address`` (16 bytes) from the swarm for good."""
 
-    address: bytes
+    address: NodeIdentity
 
 
 @dataclass(slots=True, frozen=True)

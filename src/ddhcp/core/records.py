@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
 
 
 @dataclass(slots=True, frozen=True)
@@ -28,7 +28,7 @@ class StoredClaim:
 
     index: BlockIndex
     owner_id: bytes
-    owner: bytes
+    owner: NodeIdentity
     closed_until: float
 
 
@@ -43,7 +43,7 @@ class StoredPeer:
     ``protected_until``: before this, its free addresses are not taken. ``retired_at``: when it was retired.
     """
 
-    address: bytes
+    address: NodeIdentity
     node_id: bytes
     known_until: float
     name: str = ""
@@ -68,7 +68,7 @@ class StoredNode:
     leases without it.
     """
 
-    address: bytes
+    address: NodeIdentity
     node_id: bytes
     sequence: int
     has_partner: bool = False
@@ -87,7 +87,7 @@ class StoredMember:
     lease that it replicated. ``is_cleared``: this node knows all that it granted before ``lost_at``.
     """
 
-    node: bytes
+    node: NodeIdentity
     rank: int
     state: int
     lost_at: float | None = None
@@ -105,7 +105,7 @@ class StoredReplicaSet:
 
     index: BlockIndex
     epoch: int
-    founder: bytes
+    founder: NodeIdentity
     members: tuple[StoredMember, ...]
 
 
@@ -137,7 +137,7 @@ class StoredLease:
     held_until: float
     kept_s: int
     generation: int
-    allocator: bytes
+    allocator: NodeIdentity
     term_s: int
     is_pending: bool
     has_agreed: bool
@@ -161,7 +161,7 @@ class StoredLease:
         held_until: float = 0.0,
         kept_s: int = 0,
         generation: int = 0,
-        allocator: bytes = b"",
+        allocator: NodeIdentity = NO_PEER,
         term_s: int = 0,
         is_pending: bool = False,
         has_agreed: bool = False,

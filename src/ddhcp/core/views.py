@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import BlockIndex, NodeIdentity
+
+_UNKNOWN = NodeIdentity(bytes(16))
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +28,7 @@ class BlockView:
     offered: int | None
     leased: int | None
     timeout_s: int
-    owner_address: bytes = bytes(16)
+    owner_address: NodeIdentity = _UNKNOWN
     owner_name: str = ""
     service: str = ""
     reason: str = ""
@@ -81,7 +83,7 @@ class PeerView:
     ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
     """
 
-    address: bytes
+    address: NodeIdentity
     node_id: bytes
     heard_ago_s: float
     is_ours: bool | None
@@ -106,7 +108,7 @@ class ReplicaPeerView:
     ``locator``: its present address. ``is_heard``: it does not acknowledge, but its own messages arrive.
     """
 
-    address: bytes
+    address: NodeIdentity
     name: str
     state: str
     silent_s: float
@@ -150,7 +152,7 @@ class Sighting:
     renewal. Times before this node's start are None.
     """
 
-    node: bytes
+    node: NodeIdentity
     since: float | None
     heard_at: float | None
 
@@ -169,7 +171,7 @@ class RegistryView:
     left_s: float
     nodes: int
     warning: str = ""
-    unreachable: tuple[bytes, ...] = ()
+    unreachable: tuple[NodeIdentity, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,6 +211,6 @@ class Census:
     owner. ``next_index``: where to continue, None at the end.
     """
 
-    cells: dict[int, dict[tuple[bytes, int], int]]
-    node_ids: dict[bytes, bytes]
+    cells: dict[int, dict[tuple[NodeIdentity, int], int]]
+    node_ids: dict[NodeIdentity, bytes]
     next_index: int | None

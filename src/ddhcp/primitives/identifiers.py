@@ -5,6 +5,10 @@ Calling one converts nothing. It is done only where a value is computed, decoded
 
 from __future__ import annotations
 
-from typing import NewType
+from typing import Final, NewType
 
 BlockIndex = NewType("BlockIndex", int)  # a block's offset from the home prefix, in blocks
+# Who a node is, in 16 bytes. Where it is now (its locator), its 8-byte node id and a client's chaddr are plain bytes.
+NodeIdentity = NewType("NodeIdentity", bytes)
+
+NO_PEER: Final = NodeIdentity(b"")  # where a field may name a peer: this node, or none

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from ..core.effects import AskRegistry
 from ..core.events import Event, RegistryAnswered
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import BlockIndex, NodeIdentity
 from .engine import Engine
 from .network import Network
 
@@ -42,7 +42,7 @@ class _Session:
     """The etcd lease of one process of a simulated node; its entries expire together."""
 
     node_id: bytes
-    address: bytes
+    address: NodeIdentity
     ends_at: float = 0.0
 
 
@@ -74,7 +74,9 @@ class Registry:
         now = self._engine.now
         self._sessions = {run: session for run, session in self._sessions.items() if session.ends_at > now}
         self._entries = {index: session for index, session in self._entries.items() if session.ends_at > now}
-        own = self._sessions.setdefault((host.number, incarnation), _Session(host.mac_in_id + b"\0\0", host.address))
+        own = self._sessions.setdefault(
+            (host.number, incarnation), _Session(host.mac_in_id + b"\0\0", NodeIdentity(host.address))
+        )
         own.ends_at = now + request.ttl_s
         refused = []
         for index, previous_owner in request.wanted:

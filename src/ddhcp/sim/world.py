@@ -11,6 +11,7 @@ from ..core.events import DeclarePeerDown, RetirePeer, SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
 from ..dhcp_client import ClientState
+from ..primitives.identifiers import NodeIdentity
 from ..swarm import AddressOrder, SwarmCodec
 from .checks.addresses import AddressChecker
 from .checks.configurations import Configurations
@@ -305,12 +306,12 @@ class World:
         """Run the operator's peer-down command for a node: on one other, or on all if some run an older release."""
         others = self._running_beside(number)
         for host in others if self.older else others[:1]:
-            host.feed(DeclarePeerDown(self.hosts[number].identity))
+            host.feed(DeclarePeerDown(NodeIdentity(self.hosts[number].identity)))
 
     def retire(self, number: int, identity: bytes) -> None:
         """Run the operator's retire command on one machine, for a node that machine ``number`` ran."""
         for host in self._running_beside(number)[:1]:
-            host.feed(RetirePeer(identity))
+            host.feed(RetirePeer(NodeIdentity(identity)))
 
     def _running_beside(self, number: int) -> list[DdhcpHost]:
         return [host for host in self.ddhcp_hosts() if host.number != number and host.is_up and not host.is_paused]

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
+from ..primitives.identifiers import NodeIdentity
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import (
@@ -247,7 +248,8 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     blocks = struct.unpack(f"!{len(named) // _INDEX.size}I", named)
     software = _read_text(fields, _SOFTWARE, MAX_SOFTWARE_BYTES)
     asked = next(all_fields(fields, _WANTED), b"")
-    wanted = tuple(asked[at : at + _ADDRESS_SIZE] for at in range(0, len(asked) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE))
+    starts = range(0, len(asked) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE)
+    wanted = tuple(NodeIdentity(asked[at : at + _ADDRESS_SIZE]) for at in starts)
     return Hello(
         wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
         are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),

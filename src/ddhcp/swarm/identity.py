@@ -6,6 +6,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import NodeIdentity
 from . import constants as c
 from ._errors import DecodeError
 from ._fields import Encoded, Fields, all_fields
@@ -38,14 +39,14 @@ def is_enveloped(data: bytes) -> bool:
     return len(data) >= c.HEADER_SIZE and data[_COMMAND_AT] == c.ENVELOPE
 
 
-def put_in_envelope(data: bytes, identity: bytes, flags: int) -> bytes:
+def put_in_envelope(data: bytes, identity: NodeIdentity, flags: int) -> bytes:
     """Add the sender's 16-byte identity to a datagram. An authentication tag inside covers that identity."""
     return data[:_COMMAND_AT] + bytes((c.ENVELOPE, flags)) + identity + data[_COMMAND_AT:]
 
 
-def open_envelope(data: bytes) -> tuple[bytes, bytes, int]:
+def open_envelope(data: bytes) -> tuple[bytes, NodeIdentity, int]:
     """Return the inner datagram, the sender's identity and the flags. Raises :class:`DecodeError`."""
-    identity = data[c.HEADER_SIZE : _INNER_AT]
+    identity = NodeIdentity(data[c.HEADER_SIZE : _INNER_AT])
     if len(data) < _INNER_AT + 2 or data[_INNER_AT] == c.ENVELOPE or not any(identity):
         raise DecodeError("extension-malformed")
     return data[:_COMMAND_AT] + data[_INNER_AT:], identity, data[_COMMAND_AT + 1]
@@ -55,7 +56,7 @@ def open_envelope(data: bytes) -> tuple[bytes, bytes, int]:
 class RosterEntry:
     """What the sender knows about a third node: a routed ``locator``, or a ``verdict`` given ``age_s`` ago."""
 
-    node: bytes
+    node: NodeIdentity
     locator: bytes = NO_LOCATOR
     verdict: int = IS_RUNNING
     age_s: int = 0
@@ -77,7 +78,7 @@ class CloneCheck:
     has known that identity there.
     """
 
-    identity: bytes
+    identity: NodeIdentity
     incarnation: bytes = NO_INCARNATION
     addressee: bytes = NO_INCARNATION
     uptime_ms: int = 0
@@ -102,6 +103,6 @@ def write_clone_check(m: CloneCheck) -> Encoded:
     return c.CLONE_CHECK, _MUST_YIELD * m.must_yield, fixed, ()
 
 
-def read_clone_check(flags: int, fixed: tuple[bytes, bytes, bytes, int, bytes], fields: Fields) -> CloneCheck:
+def read_clone_check(flags: int, fixed: tuple[NodeIdentity, bytes, bytes, int, bytes], fields: Fields) -> CloneCheck:
     """Build a CLONE-CHECK from its parts."""
     return CloneCheck(fixed[0], fixed[1], fixed[2], fixed[3], fixed[4], bool(flags & _MUST_YIELD))

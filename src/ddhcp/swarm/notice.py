@@ -9,6 +9,8 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import NodeIdentity
+
 # It begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
 NOTICE: Final = b"ddhcp-alive:notice:"
 KEY_HINT_SIZE: Final = 2  # enough to tell two keys apart, too little to verify a guess
@@ -23,7 +25,7 @@ _NEEDS_KEY: Final = 8
 class Notice:
     """A server's question "do you lease this address too?", or the answer "yes"."""
 
-    sender: bytes  # by which its peers know it
+    sender: NodeIdentity  # by which its peers know it
     address: int  # 0 asks "am I your partner?"
     block_size: int
     key_hint: bytes  # the start of its signing key's ID; empty without a key

@@ -9,6 +9,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import NO_PEER, NodeIdentity
 from ._errors import DecodeError
 
 MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
@@ -49,7 +50,7 @@ _FIELD_HEAD_SIZE: Final = 3
 _LAST_MEMBER_STATE: Final = 2
 _NO_CHADDR: Final = bytes(16)
 
-Member = tuple[bytes, int, int, int]  # address, rank, state, seconds since its data loss or NOT_LOST
+Member = tuple[NodeIdentity, int, int, int]  # node, rank, state, seconds since its data loss or NOT_LOST
 
 
 @dataclass(slots=True, init=False)
@@ -63,7 +64,7 @@ class AddressRecord:
 
     address: int
     generation: int
-    allocator: bytes
+    allocator: NodeIdentity
     state: int
     flags: int
     remaining_s: int
@@ -76,7 +77,7 @@ class AddressRecord:
     hostname: bytes
     relay_info: bytes
 
-    def __init__(self, address: int, generation: int, allocator: bytes) -> None:
+    def __init__(self, address: int, generation: int, allocator: NodeIdentity) -> None:
         self.address = address
         self.generation = generation
         self.allocator = allocator
@@ -102,7 +103,7 @@ class BlockSection:
 
     first: int
     epoch: int
-    founder: bytes
+    founder: NodeIdentity
     members: list[Member]
     flags: int
     claim_s: int
@@ -111,7 +112,7 @@ class BlockSection:
     digest: int
     records: list[AddressRecord]
 
-    def __init__(self, first: int, epoch: int, founder: bytes, members: list[Member], flags: int = 0) -> None:
+    def __init__(self, first: int, epoch: int, founder: NodeIdentity, members: list[Member], flags: int = 0) -> None:
         self.first = first
         self.epoch = epoch
         self.founder = founder
@@ -182,7 +183,7 @@ def read_block_section(value: bytes) -> BlockSection:
 
 
 def _read_record(value: bytes, position: int) -> AddressRecord:
-    record = AddressRecord(0, 0, b"")
+    record = AddressRecord(0, 0, NO_PEER)
     (
         record.address, record.generation, record.allocator, record.state, record.flags, record.remaining_s,
         record.term_s, record.age_s, record.granted_ago_ms, record.fqdn_flags, record.chaddr,

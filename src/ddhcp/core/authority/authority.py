@@ -6,7 +6,7 @@ import logging
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs
 from ..identity.peer import Peer
 from ..membership.startup_learning import Learning
@@ -183,7 +183,7 @@ class Authority(Component):
             return False
         return context.can_commit and self._leases.plan.is_dynamic(address) and not self._leases.is_reserved(address)
 
-    def _is_partner_believed(self, node: bytes, evidence: int, now: float) -> bool:
+    def _is_partner_believed(self, node: NodeIdentity, evidence: int, now: float) -> bool:
         """Return whether a client may have got an address from a partner that cannot tell. NOBODY stands for any."""
         context = self._context
         for peer in self._peers.partners.values():
@@ -197,14 +197,14 @@ class Authority(Component):
 
     # --- addresses --------------------------------------------------------------------------------
 
-    def owner_address(self, index: BlockIndex) -> bytes | None:
+    def owner_address(self, index: BlockIndex) -> NodeIdentity | None:
         """Return the server link address of the other node that announces block ``index``, if there is one."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
             return None
         return block.owner_address
 
-    def node_for(self, address: int, now: float) -> bytes | None:
+    def node_for(self, address: int, now: float) -> NodeIdentity | None:
         """Return the node that decides about an address of the pool: ``SELF``, another one, or None if none can."""
         index = self._context.pool.index_of(address)
         state = self.state(index, now)
@@ -285,7 +285,7 @@ class Authority(Component):
             return False
         if self._learning.is_running and not self._context.absence.is_unconfirmed:
             return False
-        block, partner = self._table.get(index), self._peers.partners.get(self.owner_address(index) or b"")
+        block, partner = self._table.get(index), self._peers.partners.get(self.owner_address(index) or NO_PEER)
         is_unclaimed = block is None or (
             block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
         )

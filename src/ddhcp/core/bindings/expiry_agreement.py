@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..safeguards import Safeguard
@@ -96,7 +96,7 @@ class ExpiryAgreement(Component):
         lease.has_agreed = True
         self._publisher.save(lease.address)
 
-    def on_agreed(self, lease: Lease, record: AddressRecord, member: bytes, now: float) -> None:
+    def on_agreed(self, lease: Lease, record: AddressRecord, member: NodeIdentity, now: float) -> None:
         """Count a replica's agreement to end a binding, or cancel the proposal if the client is still active."""
         if lease.state is LEASED:
             self.cancel(lease, now)

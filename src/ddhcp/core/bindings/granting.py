@@ -6,6 +6,7 @@ import math
 from typing import Final
 
 from ...dhcp import Message
+from ...primitives.identifiers import NodeIdentity
 from ..authority.authority import Authority
 from ..effects import ProlongLease
 from ..errors import require
@@ -62,7 +63,7 @@ class Granting(Component):
 
     def bind(
         self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
-        at: bytes = SELF, relay_info: bytes = b"",
+        at: NodeIdentity = SELF, relay_info: bytes = b"",
     ) -> int:  # fmt: skip
         """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
 
@@ -126,7 +127,7 @@ class Granting(Component):
         self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, now + granted_s)
         return granted_s
 
-    def _record(self, lease: Lease, granted_s: int, step: int, at: bytes, now: float) -> None:
+    def _record(self, lease: Lease, granted_s: int, step: int, at: NodeIdentity, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
         address, has_moved = lease.address, lease.place != at
         if has_moved:

@@ -7,6 +7,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ..state.component import Component, State
 from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
@@ -26,7 +27,7 @@ class _Waiting:
         self.lease_s = lease_s
         self.reply = reply
         self.until = until
-        self.stored_at: tuple[bytes, ...] = ()
+        self.stored_at: tuple[NodeIdentity, ...] = ()
 
 
 class AckGate(Component):
@@ -66,7 +67,7 @@ class AckGate(Component):
                 ):
                     self._on_replicated(lease, event.member, now)
 
-    def _on_replicated(self, lease: Lease, member: bytes, now: float) -> None:
+    def _on_replicated(self, lease: Lease, member: NodeIdentity, now: float) -> None:
         waiting, wanted = self._waiting.get(lease.address), self._context.config.replicas_before_ack
         if waiting is not None and wanted > 1:
             waiting.stored_at = tuple({*waiting.stored_at, member})

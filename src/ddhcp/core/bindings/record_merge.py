@@ -10,6 +10,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..state.component import Component, State
@@ -31,7 +32,7 @@ class RecordMerger(Component):
         self._publisher = publisher
         self._agreement = agreement
 
-    def merge(self, record: AddressRecord, sender: bytes, now: float) -> bool:
+    def merge(self, record: AddressRecord, sender: NodeIdentity, now: float) -> bool:
         """Merge a replica's lease record. Returns whether the sender needs this node's record in return."""
         if record.generation == MAX_UINT32:  # nothing could supersede it, so replicas would never converge
             self._context.count("swarm.drop.replica-refused")
@@ -75,10 +76,10 @@ class RecordMerger(Component):
         if difference or not record.generation:
             return difference
         # Concurrent changes: any order will do that all nodes share, and in which a binding outranks a free address.
-        theirs = record.allocator
+        theirs: bytes = record.allocator
         if record.state != wire.RECORD_FREE:
             theirs = (b"\xff\1" if record.state == wire.RECORD_DECLINED else b"\xff\0") + theirs + record.identity
-        own = self._leases.allocator(record.address) or self._context.address
+        own: bytes = self._leases.allocator(record.address) or self._context.address
         if ours is not None:
             own = (b"\xff\1" if ours.state is DECLINED else b"\xff\0") + own + ours.identity
         return (theirs > own) - (theirs < own)
@@ -96,13 +97,13 @@ class RecordMerger(Component):
             return True
         return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
 
-    def _allocator_of(self, record: AddressRecord) -> bytes:
+    def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:
             return SELF
         peer = self._peers.get(record.allocator)
         return record.allocator if peer is None else peer.address  # one object for all its addresses
 
-    def _adopt(self, record: AddressRecord, ours: Lease | None, sender: bytes, now: float) -> None:
+    def _adopt(self, record: AddressRecord, ours: Lease | None, sender: NodeIdentity, now: float) -> None:
         """Replace this node's lease record by a peer's newer one."""
         is_same_client = ours is not None and belongs(ours, record.identity, record.chaddr)
         if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
@@ -132,7 +133,7 @@ class RecordMerger(Component):
         if is_ours:
             self._context.internal_events.append(AddressesFree())
 
-    def _adopt_binding(self, record: AddressRecord, same: Lease | None, sender: bytes, now: float) -> None:
+    def _adopt_binding(self, record: AddressRecord, same: Lease | None, sender: NodeIdentity, now: float) -> None:
         """Store a binding received from a replica. ``same``: this node's older one for the same client."""
         was_running = same is not None and same.state is LEASED
         state = LEASED if record.state == wire.RECORD_LEASED or was_running else KEPT
@@ -157,7 +158,7 @@ class RecordMerger(Component):
         elif state is DECLINED:
             self._leases.extend_quarantine(record.address, expires_at)
 
-    def _on_renewed(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
+    def _on_renewed(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         """Update a lease's expiry from a replica at which it is active."""
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
@@ -190,7 +191,7 @@ class RecordMerger(Component):
         is_renewal = is_recent or record.flags & wire.IS_OWN_GRANT
         return self._context.config.renewal_slack_s if is_renewal else 0
 
-    def _copy_details(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
+    def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         lease.describe(record.hostname, record.relay_info, record.fqdn_flags, record.term_s)
         if record.flags & wire.IS_CONFIRMED:
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)

@@ -6,6 +6,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ..effects import RunHook, SaveLease
 from ..errors import require
 from ..formatting import mac_text
@@ -52,7 +53,7 @@ class Publisher(Component):
             delay_s = max(MIN_RENEWAL_DELAY_S, min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now)))
             self._channels.send_later(peer, lease.address, delay_s, now)
 
-    def publish(self, address: int, step: int, now: float, allocator: bytes | None = None) -> None:
+    def publish(self, address: int, step: int, now: float, allocator: NodeIdentity | None = None) -> None:
         """Store and replicate a new version of an address's record, optionally changing which node may assign it."""
         leases = self._leases
         allocator = leases.allocator(address) if allocator is None else allocator
@@ -71,7 +72,7 @@ class Publisher(Component):
             if lease.expires_at > lease.renewed_at + lease.term_s + 1:
                 self.send(lease.address, now)
 
-    def transfer(self, address: int, node: bytes, now: float) -> None:
+    def transfer(self, address: int, node: NodeIdentity, now: float) -> None:
         """Pass one of this node's free addresses to another replica, which may then allocate it."""
         require(self._leases.allocator(address) == SELF, "only its allocator passes an address on")  # rule 1
         require(self._leases.binding(address) is None, "only a free address is passed on")
@@ -94,7 +95,7 @@ class Publisher(Component):
             if how:
                 self._context.log(logging.INFO, f"lease-{how}", address=address, mac=mac)
 
-    def report_location(self, lease: Lease, at: bytes, now: float) -> None:
+    def report_location(self, lease: Lease, at: NodeIdentity, now: float) -> None:
         """Record which node serves a client (b"" for this one), and log if the client has roamed."""
         before, lease.place, lease.moved_at = lease.place, at, now
         if (at or before) in self._peers.partners or not self._leases.is_own(

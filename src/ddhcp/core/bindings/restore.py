@@ -6,7 +6,7 @@ import logging
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
 from ..ownership.own_blocks import OwnBlocks
@@ -92,7 +92,7 @@ class Restorer(Component):
                 lease.expires_at += with_margin_s(row.granted_s) - row.granted_s
         return lease
 
-    def change_identity(self, former: bytes, now: float, *, is_running: bool) -> None:
+    def change_identity(self, former: NodeIdentity, now: float, *, is_running: bool) -> None:
         """Rejoin the replica sets as a new member. The ``former`` identity keeps its addresses, and is down or runs."""
         sets, leases = self._replica_sets, self._leases
         for replicas in sets.all():

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import AddressOrder, read_address, write_address
 from ...swarm.constants import CAN_SUBNETS
 from ..identity.peer import HELLO_ATTEMPTS, Peer
@@ -32,7 +33,7 @@ class ClassicPresence:
 
     def __init__(self) -> None:
         self.seen_at = -math.inf
-        self._unidentified: dict[bytes, float] = {}  # time of the last message by address, the latest last
+        self._unidentified: dict[NodeIdentity, float] = {}  # time of the last message by address, the latest last
 
     def note_message(self, peer: Peer, now: float) -> None:
         """Record a message from a peer that has not identified itself as a ddhcp node."""
@@ -50,7 +51,7 @@ class ClassicPresence:
         if self.seen_at > -math.inf and not any(map(is_classic, peers)):
             self.seen_at = -math.inf
 
-    def forget(self, address: bytes) -> None:
+    def forget(self, address: NodeIdentity) -> None:
         """Stop counting a peer as one that may run the C daemon ddhcpd."""
         self._unidentified.pop(address, None)
 

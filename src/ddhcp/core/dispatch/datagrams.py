@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim, is_sealed
 from ...swarm.constants import NODE_ID_SIZE
 from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, is_enveloped, open_envelope
@@ -54,7 +55,7 @@ class PeerDispatcher(Component):
                 return
             is_multicast = bool(flags & FOR_ALL)
         else:
-            source, flags = transport.sender(data, locator) if transport.routes else locator, 0
+            source, flags = transport.sender(data, locator) if transport.routes else NodeIdentity(locator), 0
         if transport.is_routed(locator) and context.authenticator.has_key and not is_sealed(data):
             context.count("swarm.drop.unsealed")  # anybody can send from beyond the link
             return
@@ -75,7 +76,7 @@ class PeerDispatcher(Component):
                 self._components.identity.on_heard(source, message[:NODE_ID_SIZE], locator, now)
             self._on_message(message, source, is_for_all, event.waited_s, now)
 
-    def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
+    def _on_message(self, data: bytes, source: NodeIdentity, is_multicast: bool, waited_s: float, now: float) -> None:
         """Decode and dispatch a peer message that has passed the authentication check."""
         context = self._context
         home: Pool | None = None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import (
     Challenge,
     DecodeError,
@@ -141,7 +142,7 @@ class ExtensionDispatcher:
     def _on_unauthenticated_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
         self._context.count("swarm.drop.unsealed-challenge")
 
-    def _on_trusted(self, address: bytes, locator: bytes, now: float) -> None:
+    def _on_trusted(self, address: NodeIdentity, locator: bytes, now: float) -> None:
         """Ask a newly authenticated peer to identify itself (HELLO), as its earlier messages may have been dropped."""
         known = self._components.peers.get(address)
         self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)

@@ -11,7 +11,7 @@ from collections import OrderedDict
 from dataclasses import replace
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import (
     Claim,
     DecodeError,
@@ -47,9 +47,11 @@ class PoolMigration(Component):
         self._relayed = components.relayed
         self._peer_claims = components.peer_claims
         self._unauthenticated = unauthenticated
-        self._foreign_peers: OrderedDict[bytes, Peer] = OrderedDict()
+        self._foreign_peers: OrderedDict[NodeIdentity, Peer] = OrderedDict()
 
-    def receive(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> tuple[bytes, Message, Pool] | None:
+    def receive(
+        self, data: bytes, source: NodeIdentity, is_multicast: bool, now: float
+    ) -> tuple[bytes, Message, Pool] | None:
         """Return node id, message and home prefix if a fully compatible peer sent the datagram; else handle it here.
 
         Claims and inquiries are returned rebased. Extensions need :func:`rebase_extension` after decoding.
@@ -70,14 +72,14 @@ class PoolMigration(Component):
             self._peer_log.on_foreign_swarm(home, now)
         return None
 
-    def _is_full_peer(self, message: Message, source: bytes) -> bool:
+    def _is_full_peer(self, message: Message, source: NodeIdentity) -> bool:
         if isinstance(message, Extension) and message.command == HELLO:
             hello = read_extension(message)
             return isinstance(hello, Hello) and announces_subnets(hello)
         peer = self._peers.get(source)
         return peer is not None and has_subnets(peer)
 
-    def _on_foreign_peer(self, message: Message, source: bytes, node_id: bytes, now: float) -> None:
+    def _on_foreign_peer(self, message: Message, source: NodeIdentity, node_id: bytes, now: float) -> None:
         pool = self._context.pool
         peer = replace(self._foreign_peers.get(source) or Peer(source, node_id, now), node_id=node_id, heard_at=now)
         remember(self._foreign_peers, source, peer, MAX_PEERS)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import (
     RELEASE,
     Found,
@@ -41,7 +41,7 @@ class UnauthenticatedPeers(Component):
         self._authenticator = components.context.authenticator
         self._authority = components.authority
 
-    def accepts_datagram(self, data: bytes, source: bytes, now: float) -> bool:
+    def accepts_datagram(self, data: bytes, source: NodeIdentity, now: float) -> bool:
         """Return False for an unauthenticated datagram from the address of an active authenticated peer."""
         if not self._authenticator.is_mixed or is_sealed(data) or not self._authenticator.is_trusted(source):
             return True

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..bindings.record_publisher import Publisher
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -44,7 +44,7 @@ class AddressBalancer(Component):
         self._retry: dict[int, None] = {}
         self._retry_at = math.inf
         # By scope and partner, the free addresses of all at that time.
-        self._balanced: dict[tuple[int, bytes], int] = {}
+        self._balanced: dict[tuple[int, NodeIdentity], int] = {}
 
     def reset(self) -> None:
         """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
@@ -157,14 +157,14 @@ class AddressBalancer(Component):
                     return passed
         return passed
 
-    def _unclaimed(self, scope: int, now: float) -> tuple[dict[bytes, int], list[BlockIndex]]:
+    def _unclaimed(self, scope: int, now: float) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
         """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's."""
         plan = self._leases.plan
         extents = plan.blocks_of(scope)
         weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS
         offset = self._context.rng.randrange(weight)
         sample = [BlockIndex(index) for blocks in extents for index in blocks[offset::weight]]
-        shares: dict[bytes, int] = {}
+        shares: dict[NodeIdentity, int] = {}
         claimable = []
         for index in sample:
             if self._table.state(index) is BlockState.FREE and plan.is_useful(index, scope):

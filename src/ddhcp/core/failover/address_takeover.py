@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -51,13 +51,13 @@ class AddressTakeover(Component):
         self._replica_sets.cover(replicas)
         return math.inf
 
-    def allocates_from(self, replicas: ReplicaSet, node: bytes) -> float:
+    def allocates_from(self, replicas: ReplicaSet, node: NodeIdentity) -> float:
         """Return from when another member may allocate its free addresses; infinity while it lacks records."""
         if not replicas.has_active(node) or replicas.syncing_since is not None:
             return math.inf
         return self._times.recovered_at(replicas, node)
 
-    def _is_kept(self, node: bytes, index: BlockIndex) -> bool:
+    def _is_kept(self, node: NodeIdentity, index: BlockIndex) -> bool:
         """Return whether a former member keeps its free addresses, because it may return alone (rule 10)."""
         peer = self._peers.partners.get(node)
         if peer is None:
@@ -66,7 +66,7 @@ class AddressTakeover(Component):
             return peer.has_resigned or (peer.is_unreachable and not peer.is_down and not self._context.has_node_list)
         return peer.has_resigned and self.short_scopes.isdisjoint(self._leases.plan.scopes_in(index))
 
-    def takeover_at(self, replicas: ReplicaSet, former: list[bytes]) -> float:
+    def takeover_at(self, replicas: ReplicaSet, former: list[NodeIdentity]) -> float:
         """Return when no lease can run any more on the free addresses of these former members."""
         peers = [peer for node in former if (peer := self._peers.get(node)) is not None]
         return max([self._times.takeover_at(replicas), *(peer.protected_until for peer in peers)])

@@ -10,6 +10,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import DecodeError, Extension, decode, read_extension
 from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, NO_INCARNATION, NO_LOCATOR, CloneCheck, put_in_envelope
 from ..bindings.restore import Restorer
@@ -65,7 +66,7 @@ class OwnIdentity(Component):
         is_first, has_changed = not self._mac or transport.is_checking, address != transport.local
         self._mac, transport.local = mac, address
         if context.address == UNKNOWN_ADDRESS:
-            context.identify(mac, address)
+            context.identify(mac, NodeIdentity(address))
         elif is_first and (has_changed or transport.is_checking) and not context.config.has_registry:
             transport.is_checking, self._checks_left, self._check_at = True, CHECKS, now
             for replicas in self._replica_sets.all():
@@ -100,7 +101,7 @@ class OwnIdentity(Component):
     def _follow_address(self, now: float) -> None:
         """Become the node at this address. To the peers, the former identity is a member that is down."""
         context, former = self._context, self._context.address
-        context.identify(self._mac, context.transport.local)
+        context.identify(self._mac, NodeIdentity(context.transport.local))
         self._restorer.change_identity(former, now, is_running=False)
         self._channels.restart_all(now)
         context.effects.append(self._data_loss.row())
@@ -110,7 +111,7 @@ class OwnIdentity(Component):
 
     # --- peers' addresses -------------------------------------------------------------------------
 
-    def on_heard(self, node: bytes, node_id: bytes, locator: bytes, now: float) -> None:
+    def on_heard(self, node: NodeIdentity, node_id: bytes, locator: bytes, now: float) -> None:
         """Record where an authenticated message of a peer came from."""
         transport = self._context.transport
         before = transport.routes.get(node)
@@ -120,7 +121,7 @@ class OwnIdentity(Component):
         if not transport.learn(node, node_id, locator, now):
             return
         # Its classic messages may have arrived before the first envelope.
-        stray = self._peers.get(locator)
+        stray = self._peers.get(NodeIdentity(locator))
         if stray is not None and node != locator and not stray.is_ddhcp and not stray.is_pinned:
             self._peers.remove(stray)
         if (
@@ -165,7 +166,7 @@ class OwnIdentity(Component):
                 return
         self._send(self._check(now), locator, now)
 
-    def on_clone_check(self, data: bytes, source: bytes, locator: bytes, now: float) -> None:
+    def on_clone_check(self, data: bytes, source: NodeIdentity, locator: bytes, now: float) -> None:
         """Answer or decide a CLONE-CHECK. Only one that names this incarnation is acted on, which defeats replays."""
         context = self._context
         message = self._decode(data, source)
@@ -195,9 +196,10 @@ class OwnIdentity(Component):
         """Take a new identity, and leave the former one's blocks and free addresses to the process that keeps it."""
         context, transport, rng = self._context, self._context.transport, self._context.rng
         former, former_id = context.address, context.node_id
-        is_usable = transport.has_moved and self._peers.get(transport.local) is None
+        local = NodeIdentity(transport.local)
+        is_usable = transport.has_moved and self._peers.get(local) is None
         mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)
-        context.identify(mac, transport.local if is_usable else former[:8] + rng.randbytes(8))
+        context.identify(mac, local if is_usable else NodeIdentity(former[:8] + rng.randbytes(8)))
         context.log(logging.WARNING, "clone-detected", address=address_text(original))
         transport.learn(former, former_id, original, now)
         self._restorer.change_identity(former, now, is_running=True)
@@ -222,7 +224,7 @@ class OwnIdentity(Component):
         sealed = context.authenticator.wrap_multicast(context.codec.write(message))[0]
         return put_in_envelope(sealed, context.address, FOR_ALL | IS_CLONE_CHECK)
 
-    def _decode(self, data: bytes, source: bytes) -> CloneCheck | None:
+    def _decode(self, data: bytes, source: NodeIdentity) -> CloneCheck | None:
         try:
             _, extension = decode(self._context.authenticator.open_without_session(data, source))
             message = read_extension(extension) if isinstance(extension, Extension) else None

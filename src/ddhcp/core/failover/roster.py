@@ -6,6 +6,7 @@ import logging
 import math
 from typing import Final
 
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm.identity import (
     IS_DECLARED_DOWN,
     IS_RETIRED,
@@ -44,7 +45,7 @@ class RosterExchange(Component):
         self._named: tuple[bytes, ...] = ()
         self._own: set[bytes] = set()  # named addresses that are this node's
         self._introduced: dict[bytes, float] = {}  # until when, by address
-        self._declared_at: dict[bytes, float] = {}  # the peers that the operator has declared down
+        self._declared_at: dict[NodeIdentity, float] = {}  # the peers that the operator has declared down
         self._send_at: list[float] = []
         self._check_at = math.inf
 
@@ -73,7 +74,7 @@ class RosterExchange(Component):
         self._check_at = now
 
     def _is_reached(self, locator: bytes) -> bool:
-        peer = self._peers.get(self._context.transport.node_at.get(locator, b""))
+        peer = self._peers.get(self._context.transport.node_at.get(locator, NO_PEER))
         return peer is not None and peer.is_ddhcp and not peer.is_unreachable
 
     # --- verdicts ---------------------------------------------------------------------------------
@@ -83,7 +84,7 @@ class RosterExchange(Component):
         self._detector.declare_down(peer, now, "operator")
         self._declared_at[peer.address] = at
 
-    def retire(self, node: bytes, at: float, now: float) -> None:
+    def retire(self, node: NodeIdentity, at: float, now: float) -> None:
         """Declare a node down, and remove it once none of its leases can be unknown."""
         retired, peer = self._peers.retired, self._peers.get(node)
         retired[node] = at

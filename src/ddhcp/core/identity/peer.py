@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import AddressOrder
 from ..address_set import AddressSet
 from ..pool import Pool
@@ -62,7 +63,7 @@ class Peer:
     ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
     """
 
-    address: bytes
+    address: NodeIdentity
     node_id: bytes
     heard_at: float
     order: AddressOrder | None = None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import command_of
 from ...swarm.constants import FIRST_EXTENSION
 from ...swarm.identity import FOR_ALL, put_in_envelope
@@ -34,10 +35,11 @@ class Transport:
 
     def __init__(self, is_direct: bool) -> None:
         self._is_direct = is_direct
-        self.identity = self.local = bytes(16)  # this node's; ``local`` is its address on the server link
+        self.identity = NodeIdentity(bytes(16))  # this node's
+        self.local = bytes(16)  # its address on the server link
         self.is_checking = False  # for a clone: nothing but that check is sent or read
-        self.routes: dict[bytes, Route] = {}  # by identity, for the peers that are elsewhere or have a route too
-        self.node_at: dict[bytes, bytes] = {}  # the identity at each address of those peers
+        self.routes: dict[NodeIdentity, Route] = {}  # by identity, for the peers that are elsewhere or have a route too
+        self.node_at: dict[bytes, NodeIdentity] = {}  # the identity at each address of those peers
         self.contacts: tuple[bytes, ...] = ()  # routed addresses that are named or were introduced
 
     @property
@@ -49,12 +51,12 @@ class Transport:
         """Return whether an address lies beyond the server link."""
         return not locator.startswith(_LINK_LOCAL) and not self._is_direct
 
-    def locator(self, node: bytes) -> bytes:
+    def locator(self, node: NodeIdentity) -> bytes:
         """Return the address at which a peer is reached."""
         route = self.routes.get(node)
         return node if route is None else route.locator
 
-    def routed(self) -> list[bytes]:
+    def routed(self) -> list[NodeIdentity]:
         """Return the identities of the peers that are reached by a route."""
         return [node for node, route in self.routes.items() if self.is_routed(route.locator)]
 
@@ -64,13 +66,13 @@ class Transport:
             return []
         return list(dict.fromkeys([*self.contacts, *map(self.locator, self.routed())]))
 
-    def sender(self, data: bytes, source: bytes) -> bytes:
+    def sender(self, data: bytes, source: bytes) -> NodeIdentity:
         """Return the identity of the node that sent a datagram without an envelope."""
         node = self.node_at.get(source)
         route = self.routes.get(node) if node is not None else None
         if node is not None and route is not None and _is_classic(data) and data.startswith(route.node_id):
             return node
-        return source
+        return NodeIdentity(source)
 
     def wrap(self, data: bytes, locator: bytes = _LINK_LOCAL, *, is_multicast: bool = False) -> bytes:
         """Return a datagram as it is sent to an address. Classic nodes must be able to read classic messages."""
@@ -78,7 +80,7 @@ class Transport:
             return put_in_envelope(data, self.identity, FOR_ALL if is_multicast else 0)
         return data
 
-    def learn(self, node: bytes, node_id: bytes, locator: bytes, now: float) -> bool:
+    def learn(self, node: NodeIdentity, node_id: bytes, locator: bytes, now: float) -> bool:
         """Record that an authenticated message of a peer came from ``locator``. Returns whether the peer has moved."""
         route = self.routes.get(node)
         if route is not None and route.locator == locator:
@@ -96,7 +98,7 @@ class Transport:
         self.routes[node], self.node_at[locator] = Route(locator, node_id, now), node
         return True
 
-    def forget(self, node: bytes) -> None:
+    def forget(self, node: NodeIdentity) -> None:
         """Delete what is known about a peer's addresses."""
         if self.routes.pop(node, None) is not None:
             self.node_at = {locator: each for locator, each in self.node_at.items() if each != node}

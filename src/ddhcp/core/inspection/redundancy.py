@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable
 from dataclasses import replace
 
+from ...primitives.identifiers import NodeIdentity
 from ..authority import states
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
@@ -25,7 +26,7 @@ class RedundancyInspection(Component):
         self._components = components
         self._authority = components.authority
 
-    def view(self, name_of: Callable[[bytes], str], now: float) -> RedundancyView:
+    def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         leases, context, channels = self._leases, self._context, self._components.channels
         unreplicated, recovering_s, takeover_s = 0, 0.0, 0.0
@@ -51,7 +52,7 @@ class RedundancyInspection(Component):
             self._components.roster.unreached(),
         )  # fmt: skip
 
-    def known_peers(self, name_of: Callable[[bytes], str], now: float) -> list[ReplicaPeerView]:
+    def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:
         """Return the state of all ddhcp peers. One that shares no leases is unreachable once it has left."""
         views = []
         for peer in self._peers:

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from ...dhcp import constants as c
+from ...primitives.identifiers import NodeIdentity
 from ..address_set import Span, merge_spans
 from ..clients.subnets.network_options import addresses_in
 from ..compat.capabilities import plan_differs
@@ -40,7 +41,7 @@ class SubnetView:
     dns_servers: list[int]
     interfaces: list[str]
     relays: tuple[Network, ...]
-    servers: list[bytes]
+    servers: list[NodeIdentity]
 
 
 class SubnetInspection(Component):
@@ -132,7 +133,7 @@ class SubnetInspection(Component):
         """Return address, interface and reason of each recently rejected relay, the latest last."""
         return self._relays.dropped(now)
 
-    def differences(self) -> dict[bytes, tuple[str, ...]]:
+    def differences(self) -> dict[NodeIdentity, tuple[str, ...]]:
         """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
         found = [(x, self._exchange.differences(x)) for x in self._peers if x.has_share and not x.has_left]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
@@ -63,11 +63,11 @@ class Inspection(Component):
         self._claims = components.claims
 
     @property
-    def address(self) -> bytes:
+    def address(self) -> NodeIdentity:
         """The node's own address on the server link (16 bytes), zeros before that is known."""
         return self._context.address
 
-    def name_of(self, address: bytes) -> str:
+    def name_of(self, address: NodeIdentity) -> str:
         """Return the name of the node at ``address``, or "". Duplicate names get the end of the MAC as a suffix."""
         own, peer = self._context.config.name, self._peers.get(address)
         if address == self._context.address:
@@ -147,8 +147,8 @@ class Inspection(Component):
         """Count the blocks from ``first`` to below ``end`` by owner and state, in groups of ``cell_size`` blocks."""
         known, end = self._table.known, min(end, self._context.pool.index_limit)
         indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_BLOCKS_SCANNED)
-        cells: dict[int, dict[tuple[bytes, int], int]] = {}
-        node_ids: dict[bytes, bytes] = {}
+        cells: dict[int, dict[tuple[NodeIdentity, int], int]] = {}
+        node_ids: dict[NodeIdentity, bytes] = {}
         for index in indices:
             block = known[index]
             cell = cells.setdefault(index // cell_size, {})
@@ -206,26 +206,26 @@ class Inspection(Component):
     def _is_own(self, address: int) -> bool:
         return self._leases.is_own(self._context.pool.index_of(address))
 
-    def place(self, address: int) -> bytes:
+    def place(self, address: int) -> NodeIdentity:
         """Return the node at which the client of ``address`` last renewed, b"" for this one."""
         lease = self._leases.at(address)
-        return lease.place if lease is not None else b""
+        return lease.place if lease is not None else NO_PEER
 
     def sighting(self, address: int) -> Sighting:
         """Return where and when the client of ``address`` was last seen."""
         lease = self._leases.at(address)
         if lease is None:
-            return Sighting(b"", None, None)
+            return Sighting(NO_PEER, None, None)
         since = max(lease.moved_at, -math.inf if lease.since is None else lease.since)
         renewed_at = lease.renewed_at
         return Sighting(
             lease.place, since if since > -math.inf else None, renewed_at if renewed_at > -math.inf else None
         )
 
-    def copied_from(self, address: int) -> bytes:
+    def copied_from(self, address: int) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""
         index = self._context.pool.index_of(address)
-        return self._authority.owner_address(index) or b"" if index in self._leases.replica_indices else b""
+        return self._authority.owner_address(index) or NO_PEER if index in self._leases.replica_indices else NO_PEER
 
     def is_for_a_host(self, address: int) -> bool:
         """Return whether ``address`` has a host reservation."""
@@ -287,7 +287,7 @@ class Inspection(Component):
 
     # --- peers ----------------------------------------------------------------------------------
 
-    def uncompared_peers(self) -> set[bytes]:
+    def uncompared_peers(self) -> set[NodeIdentity]:
         """Return the replicas with which this node has yet to compare leases. Takes time for each stored block."""
         return {peer for replicas in self._replica_sets.all() for peer in replicas.uncompared}
 

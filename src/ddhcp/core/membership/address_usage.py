@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import USAGES_PER_MESSAGE, Subnets
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -31,10 +32,10 @@ class AddressUsage(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._plan = self._leases.plan
-        self._reports: dict[bytes, dict[int, int]] = {}  # by peer, then by an address of the scope
+        self._reports: dict[NodeIdentity, dict[int, int]] = {}  # by peer, then by an address of the scope
         self._report_size = 0
-        self._reported_blocks: dict[bytes, int] = {}  # by peer: how many blocks its report is about
-        self._caps: dict[bytes, dict[int, int]] = {}  # by peer that has lost blocks since, then by scope
+        self._reported_blocks: dict[NodeIdentity, int] = {}  # by peer: how many blocks its report is about
+        self._caps: dict[NodeIdentity, dict[int, int]] = {}  # by peer that has lost blocks since, then by scope
         self._remote: dict[int, int] = {}  # by scope: the sum of the reports
         self._opaque: dict[int, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[int, int] = {}  # by scope: addresses of servers and routers
@@ -83,7 +84,7 @@ class AddressUsage(Component):
 
         A dead node reports no more, while those that take its blocks over count the same leases.
         """
-        caps: dict[bytes, dict[int, int]] = {}
+        caps: dict[NodeIdentity, dict[int, int]] = {}
         for node, reported in list(self._reported_blocks.items()):
             blocks = self._table.claims_of.get(node, 0)
             if blocks < reported or (node in self._caps and blocks != reported):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 
+from ...primitives.identifiers import NodeIdentity
 from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
@@ -31,7 +32,7 @@ class ClaimSync(Component):
         self._is_first = False
         self._wait_s = RETRY_S
         self._requested_at = -math.inf
-        self._returned: dict[bytes, float] = {}  # when owners with expired claims reappeared
+        self._returned: dict[NodeIdentity, float] = {}  # when owners with expired claims reappeared
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next request the peers' block claims, infinity if never."""

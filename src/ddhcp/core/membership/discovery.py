@@ -13,7 +13,7 @@ import math
 from dataclasses import replace
 from itertools import islice
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import (
     MAX_WANTED,
     VERSION,
@@ -39,11 +39,11 @@ class PeerDiscovery(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._requesters: dict[bytes, None] = {}  # peers that await a reply
+        self._requesters: dict[NodeIdentity, None] = {}  # peers that await a reply
         self._answer_at = math.inf
         self._answered_at = -math.inf
         self._discovery_at = -math.inf
-        self._wanted: dict[bytes, None] = {}  # peers to query
+        self._wanted: dict[NodeIdentity, None] = {}  # peers to query
         self._query_at = math.inf
         self._queried_at = -math.inf
 
@@ -114,13 +114,13 @@ class PeerDiscovery(Component):
         if self._is_due(peer, now):
             self.probe(peer.address)
 
-    def probe(self, address: bytes, blocks: tuple[BlockIndex, ...] = (), *, are_owned: bool = False) -> None:
+    def probe(self, address: NodeIdentity, blocks: tuple[BlockIndex, ...] = (), *, are_owned: bool = False) -> None:
         """Unicast a HELLO message that requests a reply, and consent to this node's claims of ``blocks``."""
         self._context.send_extension(
             address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned)
         )
 
-    def verify_claims(self, address: bytes, blocks: tuple[BlockIndex, ...]) -> None:
+    def verify_claims(self, address: NodeIdentity, blocks: tuple[BlockIndex, ...]) -> None:
         """Ask the peer at ``address`` which of these blocks it does not own."""
         self._context.send_extension(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 

@@ -11,6 +11,7 @@ import math
 from typing import Final
 
 from ...dhcp.constants import SERVER_PORT
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import ServedLink
 from ..compat.capabilities import joins_replica_sets
 from ..effects import SendDhcp
@@ -25,6 +26,11 @@ BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address;
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that has been down this long is no longer reported
 
 
+def beacon_sender(data: bytes) -> NodeIdentity:
+    """Return the identity of the node that sent a beacon."""
+    return NodeIdentity(data[len(BEACON) :])
+
+
 class FailureDetector(Component):
     """Tracks the failover partners: the servers of the same client link or relayed subnets.
 
@@ -35,7 +41,7 @@ class FailureDetector(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._links: dict[str, ClientLink] = {}
-        self._served: dict[bytes, tuple[ServedLink, ...]] = {}
+        self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}
         self._listening_since = math.inf
         self._check_at = math.inf
 
@@ -196,7 +202,7 @@ class FailureDetector(Component):
 
     def on_beacon(self, data: bytes, now: float) -> None:
         """Note that a failover partner is alive on a client link."""
-        peer = self._peers.partners.get(data[len(BEACON) :])
+        peer = self._peers.partners.get(beacon_sender(data))
         if peer is None:
             return
         # Reply at once: the partner may detect a partition seconds before this node does, and the operator could

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import Claim
 from ..identity.peer import Peer
 from ..pool import Pool
@@ -22,7 +23,7 @@ class PeerActivity(Component):
         self._sync = sync
         self._peer_log = peer_log
 
-    def on_message(self, source: bytes, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
+    def on_message(self, source: NodeIdentity, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
         """Record a message and return its sender. ``home``: the sender's ``-N`` prefix, if it is not this node's."""
         peer = self._peers.note_message(source, node_id, received_at)
         if home is not peer.home:
@@ -46,7 +47,7 @@ class PeerActivity(Component):
         peer.claims_at = now
         peer.expected_s = longest_silence_s(self._context)
 
-    def on_indirect_claim(self, owner: bytes, node_id: bytes, until: float, now: float) -> Peer:
+    def on_indirect_claim(self, owner: NodeIdentity, node_id: bytes, until: float, now: float) -> Peer:
         """Record a block claim that was not learned from its owner's announcement, and return that owner."""
         return self._peers.note_missing(owner, node_id, until, now)
 

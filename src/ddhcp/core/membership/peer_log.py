@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 
+from ...primitives.identifiers import NodeIdentity
 from ..identity.peer import Peer
 from ..pool import Pool
 from ..state.component import Component, State
@@ -18,7 +19,7 @@ class PeerLog(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._present: dict[bytes, None] = {}
+        self._present: dict[NodeIdentity, None] = {}
         self._check_at = 0.0
         self._others: dict[str, float] = {}  # time of the last message, by swarm parameters
 

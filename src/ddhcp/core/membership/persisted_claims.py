@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from itertools import islice
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import ForgetClaim, SaveClaim
 from ..records import StoredClaim
 from ..safeguards import Safeguard
@@ -28,7 +28,7 @@ class PersistedClaims(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._rows: dict[BlockIndex, tuple[bytes, float]] = {}  # persisted owner and expiry, by block
+        self._rows: dict[BlockIndex, tuple[NodeIdentity, float]] = {}  # persisted owner and expiry, by block
         self._stale: dict[BlockIndex, None] = {}
         self._save_at = math.inf
         self._saved_at = -math.inf

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 
+from ...primitives.identifiers import NodeIdentity
 from ..effects import ForgetPeer, SavePeer
 from ..identity.peer import Peer
 from ..records import StoredPeer
@@ -30,9 +31,9 @@ class PersistedPeers(Component):
         super().__init__(state)
         self._detector = detector
         self._silence_saved_at = -math.inf
-        self._rows: dict[bytes, float] = {}  # persisted expiry, by peer address
-        self._states: dict[bytes, tuple[object, ...]] = {}  # the stored values that must be current
-        self._new: dict[bytes, None] = {}
+        self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
+        self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # the stored values that must be current
+        self._new: dict[NodeIdentity, None] = {}
         self._save_new_at = math.inf
         self._saved_at = -math.inf
         self._save_all_at = -math.inf
@@ -105,7 +106,7 @@ class PersistedPeers(Component):
     def _silence_step_s(self) -> float:
         return min(MAX_SILENCE_STEP_S, self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
 
-    def save_retired(self, address: bytes) -> None:
+    def save_retired(self, address: NodeIdentity) -> None:
         """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
         self._rows.pop(address, None)
         self._states.pop(address, None)
@@ -147,7 +148,7 @@ class PersistedPeers(Component):
     def _silence_s(self) -> int:
         return self._context.silence_s
 
-    def _save(self, address: bytes, now: float) -> None:
+    def _save(self, address: NodeIdentity, now: float) -> None:
         peer = self._peers.get(address)
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return
@@ -169,5 +170,5 @@ class PersistedPeers(Component):
         )  # fmt: skip
 
 
-def _tombstone(address: bytes, retired_at: float) -> StoredPeer:
+def _tombstone(address: NodeIdentity, retired_at: float) -> StoredPeer:
     return StoredPeer(address, ZERO_ID, retired_at, is_down=True, retired_at=retired_at)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..compat.capabilities import stores_replicas
 from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
@@ -27,7 +27,7 @@ class Placement(Component):
         self._shift = RING_BITS + 1 - self._context.pool.home_blocks.bit_length()
         self._ring = HashRing()
         self._ddhcp_nodes = HashRing()  # the ring without classic nodes
-        self._shared_by: bytes | None = None  # this node's address when the ring was built
+        self._shared_by: NodeIdentity | None = None  # this node's address when the ring was built
         self.version = 0
 
     def refresh(self, now: float) -> None:
@@ -47,21 +47,21 @@ class Placement(Component):
                 self._ddhcp_nodes.add(peer.address)
 
     def first_before(
-        self, place: int, count: int, is_eligible: Callable[[bytes], bool], now: float
-    ) -> tuple[bytes, ...]:
+        self, place: int, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
+    ) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` ddhcp nodes at or before a hash ring position that satisfy ``is_eligible``."""
         self.refresh(now)
         return self._ddhcp_nodes.before(place, count, is_eligible)
 
     def arbiters(
-        self, index: BlockIndex, count: int, is_eligible: Callable[[bytes], bool], now: float
-    ) -> tuple[bytes, ...]:
+        self, index: BlockIndex, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
+    ) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` eligible nodes that arbitrate the claims of address block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
 
     def replica_candidates(
-        self, index: BlockIndex, count: int, is_eligible: Callable[[bytes], bool], now: float
-    ) -> tuple[bytes, ...]:
+        self, index: BlockIndex, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
+    ) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` eligible nodes to replicate or adopt a block. Adjacent blocks are spread out."""
         place = index * _SPREAD % RING if self._has_common_index(index) else self._place(index)
         return self.first_before(place, count, self._among_sharers(index, is_eligible), now)
@@ -78,22 +78,24 @@ class Placement(Component):
         pool = self._context.pool
         return pool.first_address(index) // pool.block_size * _SPREAD % RING
 
-    def _among_sharers(self, index: BlockIndex, is_eligible: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
+    def _among_sharers(
+        self, index: BlockIndex, is_eligible: Callable[[NodeIdentity], bool]
+    ) -> Callable[[NodeIdentity], bool]:
         """Restrict ``is_eligible`` to nodes that have the block in their pool, or may have added it unnoticed."""
         first = self._context.pool.first_address(index)
 
-        def counts(address: bytes) -> bool:
+        def counts(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             return (peer is None or peer.knows(first) or peer.is_unaware_of(first)) and is_eligible(address)
 
         return counts
 
     def likely_replicas(
-        self, index: BlockIndex, owner: bytes, now: float, count: int = REPLICAS_QUERIED
-    ) -> tuple[bytes, ...]:
+        self, index: BlockIndex, owner: NodeIdentity, now: float, count: int = REPLICAS_QUERIED
+    ) -> tuple[NodeIdentity, ...]:
         """Return the likely replicas of address block ``index`` other than ``owner``, the most likely first."""
 
-        def may_keep(address: bytes) -> bool:
+        def may_keep(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             return peer is not None and stores_replicas(peer) and address != owner
 

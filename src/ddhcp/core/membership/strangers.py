@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp.constants import BROADCAST_ADDRESS, SERVER_PORT
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm import DecodeError, decode, is_sealed, key_id_of
 from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_notice
 from ..effects import SendDhcp
@@ -26,7 +27,7 @@ from ..state.internal_events import OtherServerChosen
 from ..state.lease import LeaseState
 from ..state.limits import remember
 from .discovery import PeerDiscovery
-from .failure_detection import BEACON, MAX_PARTNERS
+from .failure_detection import MAX_PARTNERS, beacon_sender
 from .startup_learning import Learning
 
 MAX_STRANGERS: Final = 16  # per table; the one with the oldest sign is evicted
@@ -68,7 +69,7 @@ class _Server:
     due_at: float
     selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)
     suspect: bytes = b""  # a client whose selection alone was no proof
-    sender: bytes = b""  # by which its peers know it, if it has told
+    sender: NodeIdentity = NO_PEER  # by which its peers know it, if it has told
     address: int = 0  # one that both lease
     notice: Notice | None = None  # its latest
     shown_from: float = math.inf
@@ -121,10 +122,10 @@ class Strangers(Component):
             notice = read_notice(event.data)
             if notice is not None:
                 self._on_notice(notice, event, now)
-        elif self._peer(event.data[len(BEACON) :]) is None and not self._is_partner(event.source):
+        elif self._peer(beacon_sender(event.data)) is None and not self._is_partner(event.source):
             server = self._server(event.source, event.link, event.destination, now)
             if server is not None and server.notice is None:  # it is shown once it answers a notice
-                server.sender, server.until = event.data[len(BEACON) :], max(server.until, now + NOTICE_LASTS_S)
+                server.sender, server.until = beacon_sender(event.data), max(server.until, now + NOTICE_LASTS_S)
 
     def _on_notice(self, notice: Notice, event: DhcpReceived, now: float) -> None:
         peer = self._peer(notice.sender)
@@ -189,7 +190,7 @@ class Strangers(Component):
     def _is_partner(self, address: int) -> bool:
         return any(peer.partner_address == address for peer in self._peers.partners.values())
 
-    def _peer(self, sender: bytes) -> Peer | None:
+    def _peer(self, sender: NodeIdentity) -> Peer | None:
         peer = self._peers.get(sender)
         return peer if peer is not None and (peer.is_ddhcp or peer.partner_address) else None
 

@@ -12,6 +12,7 @@ import math
 from dataclasses import dataclass, field
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
 from ..address_set import AddressSet
 from ..compat.capabilities import has_subnets
@@ -45,8 +46,8 @@ class SubnetExchange(Component):
         self._own = SubnetList([], self._context.pool.block_size)
         self._source: tuple[AddressPlan, frozenset[int], int] | None = None
         self._lists: dict[bytes, SubnetList] = {}  # by digest
-        self._requests: dict[bytes, _Request] = {}  # by peer address
-        self._warn_at: dict[bytes, float] = {}
+        self._requests: dict[NodeIdentity, _Request] = {}  # by peer address
+        self._warn_at: dict[NodeIdentity, float] = {}
         self._due_at = math.inf
         self.update(frozenset(), 0.0)
 

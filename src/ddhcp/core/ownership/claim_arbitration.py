@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
@@ -45,9 +45,11 @@ class ClaimArbitration(Component):
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
-        self._granted: dict[BlockIndex, tuple[bytes, float]] = {}  # by block: the node that has consent, and since when
+        self._granted: dict[
+            BlockIndex, tuple[NodeIdentity, float]
+        ] = {}  # by block: the node that has consent, and since when
         self._verified_at: dict[BlockIndex, float] = {}  # by block: when that node was last asked about it
-        self._silent_until: dict[bytes, float] = {}  # arbiters that did not answer
+        self._silent_until: dict[NodeIdentity, float] = {}  # arbiters that did not answer
         self._refused_until: dict[BlockIndex, float] = {}  # blocks that got no consent
 
     def is_cautious(self, now: float) -> bool:
@@ -65,7 +67,7 @@ class ClaimArbitration(Component):
         is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ddhcp(peer, now)
         return is_running and Peers.active_until(peer, self._context.silence_s) > now
 
-    def _may_arbitrate(self, address: bytes, index: BlockIndex, now: float) -> bool:
+    def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:
         """Return whether a node may arbitrate claims on an address block.
 
         An unreachable peer stops counting after the exclusion time of the block's subnet.
@@ -76,14 +78,14 @@ class ClaimArbitration(Component):
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
         return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
 
-    def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[bytes, ...]:
+    def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
         return self._placement.arbiters(index, ARBITERS, lambda address: self._may_arbitrate(address, index, now), now)
 
     def is_relay_for(self, index: BlockIndex, requester: Peer, now: float) -> bool:
         """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``."""
 
-        def is_alive(address: bytes) -> bool:
+        def is_alive(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             # Version 0.1 does not relay claims reliably.
             is_live_peer = (
@@ -160,7 +162,7 @@ class ClaimArbitration(Component):
 
     def request_consent(self, blocks: Iterable[Block], now: float) -> None:
         """Request the outstanding consent to this node's claims of these address blocks."""
-        required: dict[tuple[bytes, bool], list[BlockIndex]] = {}
+        required: dict[tuple[NodeIdentity, bool], list[BlockIndex]] = {}
         for block in blocks:
             self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):

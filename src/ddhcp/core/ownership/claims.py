@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..events import RegistryAnswered
 from ..identity.peer import Peer
 from ..state.blocks import Block
@@ -56,7 +56,7 @@ class Claims(Component):
     def on_link_up(self, now: float) -> None:
         """Resume after the server link has come up."""
 
-    def on_peer_seen(self, address: bytes) -> None:
+    def on_peer_seen(self, address: NodeIdentity) -> None:
         """Record that a message has arrived from a node."""
 
     def on_clock_stop(self, seconds: float) -> None:

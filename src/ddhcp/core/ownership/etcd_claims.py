@@ -14,7 +14,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..identity.peer import MAX_PEERS
@@ -44,11 +44,11 @@ class EtcdClaims(Claims):
         self.failing_since: float | None = None
         self.problem = ""
         self._warning = ""
-        self._listed_at: dict[bytes, float] = {}  # when each other node was first seen in the registry
+        self._listed_at: dict[NodeIdentity, float] = {}  # when each other node was first seen in the registry
         self._registered = frozenset[BlockIndex]()
         self._until = 0.0
-        self._transfers: dict[BlockIndex, bytes] = {}  # blocks that are being handed to this node, and by whom
-        self._holders: dict[BlockIndex, bytes] = {}  # the registered owners of the blocks that were last refused
+        self._transfers: dict[BlockIndex, NodeIdentity] = {}  # blocks that are being handed to this node, and by whom
+        self._holders: dict[BlockIndex, NodeIdentity] = {}  # the registered owners of the blocks that were last refused
         self._number = 0
         self._ttl_s = 0
         self._requested_at = -math.inf
@@ -66,7 +66,7 @@ class EtcdClaims(Claims):
             x for x in self._table.claiming.values() if x.next_inquiry_at <= now and self.is_registered(x.index, now)
         ]
 
-    def on_peer_seen(self, address: bytes) -> None:
+    def on_peer_seen(self, address: NodeIdentity) -> None:
         """Count a node that joined after the last request among the registered ones."""
         if address not in self._context.nodes:
             self._context.nodes |= {address}
@@ -95,7 +95,7 @@ class EtcdClaims(Claims):
             self._unreachable(now),
         )
 
-    def _unreachable(self, now: float) -> tuple[bytes, ...]:
+    def _unreachable(self, now: float) -> tuple[NodeIdentity, ...]:
         """Return the nodes registered in etcd that have sent nothing since this node learned of them."""
         if len(self._listed_at) > MAX_PEERS:  # the peer table forgets some
             return ()
@@ -145,14 +145,14 @@ class EtcdClaims(Claims):
         if self._ttl_s:
             self._send_request(())
 
-    def _send_request(self, wanted: tuple[tuple[BlockIndex, bytes], ...]) -> None:
+    def _send_request(self, wanted: tuple[tuple[BlockIndex, NodeIdentity], ...]) -> None:
         self._number += 1
         free = (index for index in self._registered if self._table.state(index) is BlockState.FREE)
         unwanted = tuple(islice(free, MAX_CHANGES))
         self._registered -= set(unwanted)  # peers may claim them before the reply arrives
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
-    def _wanted(self, now: float) -> list[tuple[BlockIndex, bytes]]:
+    def _wanted(self, now: float) -> list[tuple[BlockIndex, NodeIdentity]]:
         """Return the blocks to register in etcd, each with the address of the node whose entry may be replaced."""
         own = self._context.address
         known = [*self._table.claiming.values(), *self._table.ours.values()]
@@ -163,7 +163,7 @@ class EtcdClaims(Claims):
             if not self.is_registered(index, now)
         ]
 
-    def _member_holding(self, index: BlockIndex) -> bytes | None:
+    def _member_holding(self, index: BlockIndex) -> NodeIdentity | None:
         """Return the replica set member that is registered in etcd for an address block which this node must announce.
 
         It may have lost a race for the announcement, or be this node before a restart.

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import math
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -155,7 +155,7 @@ class Orphans(Component):
         """Return how many live ddhcp nodes precede this one in taking over the ownerless address block ``index``."""
         own_address = self._context.address
 
-        def is_living(address: bytes) -> bool:
+        def is_living(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             is_alive = peer is not None and peer.is_ddhcp and peer.claimed_until > now and Peers.is_alive(peer, now)
             return is_alive or address == own_address

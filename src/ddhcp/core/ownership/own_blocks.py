@@ -11,7 +11,7 @@ from __future__ import annotations
 import logging
 import math
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import ForgetBlock
 from ..identity.peer import Peer
 from ..membership.persisted_claims import PersistedClaims
@@ -148,7 +148,7 @@ class OwnBlocks(Component):
 
     def run(self, now: float) -> None:
         """End the holds that are over, and repeat the consent requests for adopted blocks."""
-        requests: dict[bytes, tuple[Peer, list[Block]]] = {}
+        requests: dict[NodeIdentity, tuple[Peer, list[Block]]] = {}
         while (index := self.holds.pop(now)) is not None:
             replicas = self._replica_sets.get(index)
             if replicas is None:

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -233,7 +233,7 @@ class PeerClaims(Component):
         self._persisted_claims.on_claim(block, now)
         return block
 
-    def _hold_contested(self, block: Block, rival: bytes, now: float) -> None:
+    def _hold_contested(self, block: Block, rival: NodeIdentity, now: float) -> None:
         """Stop allocating in a block that a non-replica claims too, until its leases are merged or have ended."""
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(rival) and self._context.has(Safeguard.DISPUTES):
@@ -290,7 +290,7 @@ class PeerClaims(Component):
                 # This node owned the block before it lost its store, so unknown leases may run in it.
                 self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
-    def refused(self, index: BlockIndex, owner_id: bytes, owner: bytes, now: float) -> None:
+    def refused(self, index: BlockIndex, owner_id: bytes, owner: NodeIdentity, now: float) -> None:
         """Record that the etcd registry lists another owner for an address block that this node claims or owns."""
         block = self._table.get(index)
         claim = HeardClaim(index, self._context.config.block_timeout_s, owner_id, owner)
@@ -299,7 +299,7 @@ class PeerClaims(Component):
         elif block is not None and (block.was_free or block.owner_address != owner):
             self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
-    def cede_all(self, owner: bytes, owner_id: bytes, now: float) -> None:
+    def cede_all(self, owner: NodeIdentity, owner_id: bytes, now: float) -> None:
         """Attribute this node's claims to the node of which it has turned out to be a clone."""
         for index in list(self._leases.own_indices):
             block = self._table.get(index)

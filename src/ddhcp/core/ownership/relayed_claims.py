@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable
 from itertools import islice
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import HeardClaim, Redirect
 from ..compat.capabilities import follows_redirects
 from ..identity.peer import Peer
@@ -41,7 +41,7 @@ class RelayedClaims(Component):
         self._arbitration = arbitration
         self._announcer = announcer
         self._orphans = orphans
-        self._replied_at: dict[bytes, float] = {}
+        self._replied_at: dict[NodeIdentity, float] = {}
 
     # --- requests ---------------------------------------------------------------------------------
 

@@ -10,7 +10,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
@@ -43,8 +43,8 @@ class Channels(Component):
         self._detector = detector
         self._encoder = encoder
         self._data_loss = data_loss
-        self._channels: dict[bytes, Channel] = {}
-        self._due: Timers[bytes] = Timers()
+        self._channels: dict[NodeIdentity, Channel] = {}
+        self._due: Timers[NodeIdentity] = Timers()
         self._next_base = 1  # above all numbers of closed channels, which their peers may remember
 
     def all(self) -> Collection[Channel]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm.sync import MAX_MEMBERS
 from ..compat.capabilities import joins_replica_sets
 from ..identity.peer import Peer
@@ -103,10 +103,10 @@ class ReplicaSelector(Component):
                 chosen |= self._from_ring(replicas, count, now, must_serve=must_serve)
         return list(chosen.values())[:count] + missing[:count]
 
-    def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[bytes, Peer]:
-        found: dict[bytes, Peer] = {}
+    def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
+        found: dict[NodeIdentity, Peer] = {}
 
-        def takes(address: bytes) -> bool:
+        def takes(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             if peer is None or peer.is_unreachable or not Peers.is_alive(peer, now):
                 return False

@@ -6,7 +6,7 @@ import math
 import zlib
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
 from ...swarm.identity import ENVELOPE_OVERHEAD
@@ -74,7 +74,9 @@ class Encoder(Component):
             section.claim_s = min(MAX_TIMEOUT_S, _whole(block.expires_at - now))
         return section
 
-    def _fill(self, section: BlockSection, update: Update, to: bytes, room: int, now: float, *, is_first: bool) -> int:
+    def _fill(
+        self, section: BlockSection, update: Update, to: NodeIdentity, room: int, now: float, *, is_first: bool
+    ) -> int:
         """Move lease records into a replication message, and return the bytes left. A message takes at least one."""
         for address in list(update.addresses):
             record = self._record(address, to, now)
@@ -85,7 +87,9 @@ class Encoder(Component):
             del update.addresses[address]
         return room
 
-    def _finish(self, section: BlockSection, update: Update, replicas: ReplicaSet, to: bytes, now: float) -> None:
+    def _finish(
+        self, section: BlockSection, update: Update, replicas: ReplicaSet, to: NodeIdentity, now: float
+    ) -> None:
         section.answers = update.answers
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
@@ -101,7 +105,7 @@ class Encoder(Component):
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
 
-    def _record(self, address: int, to: bytes, now: float) -> AddressRecord:
+    def _record(self, address: int, to: NodeIdentity, now: float) -> AddressRecord:
         leases = self._leases
         record = AddressRecord(address, leases.generation(address), leases.allocator(address) or self._context.address)
         lease = leases.at(address)
@@ -133,7 +137,7 @@ class Encoder(Component):
         return zlib.crc32(b"".join(parts))
 
 
-def _flags(lease: Lease, to: bytes) -> int:
+def _flags(lease: Lease, to: NodeIdentity) -> int:
     flags = wire.HAS_AGREED if lease.has_agreed else 0
     if lease.agreed_by is not None and to not in lease.agreed_by:
         flags |= wire.PROPOSES_END

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
@@ -37,7 +37,7 @@ class SyncReceiver(Component):
         channels: Channels,
         encoder: Encoder,
         data_loss: DataLoss,
-        merge: Callable[[wire.AddressRecord, bytes, float], bool],
+        merge: Callable[[wire.AddressRecord, NodeIdentity, float], bool],
     ) -> None:
         super().__init__(state)
         self._peer_claims = peer_claims
@@ -181,7 +181,7 @@ class SyncReceiver(Component):
         address, rank, state, lost_s = member
         return StoredMember(self._node(address), rank, state, None if lost_s == wire.NOT_LOST else now - lost_s)
 
-    def _node(self, address: bytes) -> bytes:
+    def _node(self, address: NodeIdentity) -> NodeIdentity:
         return SELF if address == self._context.address else address
 
     def _apply(self, replicas: ReplicaSet, section: BlockSection, peer: Peer, now: float) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import Found, Locate, WantedClient
 from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
@@ -37,7 +38,7 @@ class _Loan:
     link: str
     identity: bytes
     scope: int
-    lenders: list[bytes]
+    lenders: list[NodeIdentity]
 
 
 class AddressBorrowing(Component):
@@ -54,7 +55,7 @@ class AddressBorrowing(Component):
         self.pending: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
             DELAYS_S, MAX_LOANS, send=self._send, on_timeout=lambda loan, now: None
         )
-        self._exhausted_until: dict[bytes, float] = {}  # nodes that had no free address
+        self._exhausted_until: dict[NodeIdentity, float] = {}  # nodes that had no free address
 
     def borrow(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
@@ -69,7 +70,7 @@ class AddressBorrowing(Component):
         if lenders:
             self.pending.put(key, _Loan(request, link, identity, scope, lenders), now)
 
-    def _may_lend(self, address: bytes, now: float) -> bool:
+    def _may_lend(self, address: NodeIdentity, now: float) -> bool:
         peer = self._peers.get(address)
         is_alive = (
             peer is not None and lends_addresses(peer) and not (peer.is_unreachable or Peers.is_missing(peer, now))

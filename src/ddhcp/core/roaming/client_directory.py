@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import LookupMessage
 from ..compat.capabilities import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
@@ -42,14 +42,14 @@ class ClientDirectory(Component):
         self._placement = placement
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[int, bytes], int] = OrderedDict()
-        self._first_requesters: OrderedDict[tuple[int, bytes], bytes] = OrderedDict()
+        self._first_requesters: OrderedDict[tuple[int, bytes], NodeIdentity] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
-        self._informed: OrderedDict[bytes, bytes] = OrderedDict()
+        self._informed: OrderedDict[bytes, NodeIdentity] = OrderedDict()
         # By leased address: the version of the hash ring and of the record when it was registered, and how often.
         self._sent: OrderedDict[int, tuple[int, int]] = OrderedDict()
         self._restarts = 0  # peer restarts seen
-        self._started: set[bytes] = set()  # nodes with an empty directory, for the next pass over the own blocks
-        self._refilled: set[bytes] = set()  # those of the current pass
+        self._started: set[NodeIdentity] = set()  # nodes with an empty directory, for the next pass over the own blocks
+        self._refilled: set[NodeIdentity] = set()  # those of the current pass
         self._blocks_left: list[BlockIndex] = []
         self._refill_at = math.inf
 
@@ -57,17 +57,17 @@ class ClientDirectory(Component):
         """Return whether a peer may have leases that this node does not store."""
         return self._context.has_carrier and not self._peers.are_all_partners(self._context.config.replicas)
 
-    def of(self, chaddr: bytes, now: float) -> tuple[bytes, ...]:
+    def of(self, chaddr: bytes, now: float) -> tuple[NodeIdentity, ...]:
         """Return the nodes that store a client's entry in the distributed address directory, possibly this one."""
 
-        def is_alive(address: bytes) -> bool:
+        def is_alive(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             is_registrar = peer is not None and keeps_directory(peer) and Peers.is_alive(peer, now)
             return is_registrar or address == self._context.address
 
         return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_alive, now)
 
-    def to_query(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
+    def to_query(self, registrars: Sequence[NodeIdentity], now: float) -> list[Peer]:
         """Choose the client directory nodes to query: one that has been up long enough, or all on a lossy link."""
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
         # A change of the refresh interval looks like one loss.
@@ -82,7 +82,7 @@ class ClientDirectory(Component):
         """Return the client directory's address for a client in a scope, if any."""
         return self._registry.get((scope, chaddr))
 
-    def served_by(self, scope: int, chaddr: bytes, requester: bytes) -> bytes:
+    def served_by(self, scope: int, chaddr: bytes, requester: NodeIdentity) -> NodeIdentity:
         """Return the first node that looked up an unregistered client; if none did, record ``requester``."""
         if not self._context.has(Safeguard.REGISTRARS):
             return requester
@@ -90,7 +90,7 @@ class ClientDirectory(Component):
         remember(self._first_requesters, (scope, chaddr), server, MAX_REGISTERED)
         return server
 
-    def note_informed(self, chaddr: bytes, registrar: bytes) -> None:
+    def note_informed(self, chaddr: bytes, registrar: NodeIdentity) -> None:
         """Record that a query has shown a client directory node that this node serves a client."""
         remember(self._informed, chaddr, registrar, MAX_REGISTERED)
 
@@ -155,7 +155,7 @@ class ClientDirectory(Component):
             if registrar != informed:
                 self._send(lease, registrar)
 
-    def _send(self, lease: Lease, registrar: bytes) -> None:
+    def _send(self, lease: Lease, registrar: NodeIdentity) -> None:
         if registrar == self._context.address:
             self.register(lease.chaddr, lease.address)
         else:

@@ -13,6 +13,7 @@ from typing import Final
 
 from ...dhcp import Message
 from ...dhcp.constants import DISCOVER
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
 from ..authority.authority import Authority
 from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
@@ -54,7 +55,7 @@ class _Query:
     link: str
     identity: bytes
     scope: int
-    queried: tuple[bytes, ...] = ()
+    queried: tuple[NodeIdentity, ...] = ()
     address: int | None = None
     was_redirected: bool = False
     was_multicast: bool = False
@@ -175,7 +176,9 @@ class Lookup(Component):
         for queried in query.queried:
             self._context.send_extension(queried, message)
 
-    def _likely_replicas(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
+    def _likely_replicas(
+        self, address: int, owner: NodeIdentity, now: float, *, is_first: bool
+    ) -> tuple[NodeIdentity, ...]:
         """Return the replicas to ask when the owner of an address does not reply."""
         peer = self._peers.get(owner)
         if peer is None or not self._context.is_replicated or self._leases.at(address) is not None:

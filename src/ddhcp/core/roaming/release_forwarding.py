@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...dhcp import Message
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
 from ..compat.capabilities import accepts_surrenders
@@ -22,7 +23,7 @@ MAX_SURRENDERS = 1024  # pending messages; beyond this, leases are left to expir
 @dataclass(slots=True)
 class _Query:
     message: Surrender
-    owner: bytes
+    owner: NodeIdentity
     was_redirected: bool = False
 
 
@@ -38,12 +39,12 @@ class ReleaseForwarding(Component):
             DELAYS_S, MAX_SURRENDERS, send=self._send, on_timeout=self._on_timeout
         )
 
-    def release(self, request: Message, identity: bytes, owner: bytes, now: float) -> None:
+    def release(self, request: Message, identity: bytes, owner: NodeIdentity, now: float) -> None:
         """Forward a client's RELEASE to the owner of its address, by the classic (ddhcpd) protocol if necessary."""
         if not self.forward(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
             self._forwarding.forward_release(request, request.ciaddr, owner)
 
-    def forward(self, message: Surrender, owner: bytes, now: float) -> bool:
+    def forward(self, message: Surrender, owner: NodeIdentity, now: float) -> bool:
         """Send a forwarded RELEASE or DECLINE (SURRENDER) to ``owner``.
 
         Returns False if that node does not support the message.

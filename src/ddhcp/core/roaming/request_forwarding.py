@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm import (
     LEASEACK,
     LEASENAK,
@@ -46,9 +47,9 @@ class Forward:
     link: str
     address: int
     lease_s: int
-    owner: bytes
+    owner: NodeIdentity
     redirects: int = 0
-    likely_replicas: tuple[bytes, ...] = ()
+    likely_replicas: tuple[NodeIdentity, ...] = ()
 
 
 class Forwarding(Component):
@@ -72,7 +73,7 @@ class Forwarding(Component):
     # --- requests ---------------------------------------------------------------------------------
 
     def forward_request(
-        self, request: Message, link: str, address: int, lease_s: int, owner: bytes, now: float
+        self, request: Message, link: str, address: int, lease_s: int, owner: NodeIdentity, now: float
     ) -> None:
         """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
@@ -90,15 +91,15 @@ class Forwarding(Component):
             return False
         if not any(stores_replicas(peer) and not peer.has_left for peer in self._peers):
             return False
-        self.forward_request(request, link, address, lease_s, b"", now)
+        self.forward_request(request, link, address, lease_s, NO_PEER, now)
         return True
 
-    def forward_release(self, request: Message, address: int, owner: bytes) -> None:
+    def forward_release(self, request: Message, address: int, owner: NodeIdentity) -> None:
         """Forward a client's RELEASE to a classic owner, without retries; ddhcpd ignores it."""
         self._send_lease_message(RELEASE, owner, request, address, 0)
 
     def _send_lease_message(
-        self, command: int, to: bytes, request: Message, address: int, lease_s: int, attempt: int = 1
+        self, command: int, to: NodeIdentity, request: Message, address: int, lease_s: int, attempt: int = 1
     ) -> None:
         """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
         field = encode_address(address, self._peers.get(to), self._context.pool, attempt)

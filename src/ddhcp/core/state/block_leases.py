@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from .lease import Lease
 from .subnet_leases import SubnetLeases
 
@@ -23,14 +23,14 @@ class BlockLeases:
         "is_own", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
-    def __init__(self, index: BlockIndex, first: int, size: int, founder: bytes) -> None:
+    def __init__(self, index: BlockIndex, first: int, size: int, founder: NodeIdentity) -> None:
         self.index = index
         self.first = first
         self.bindings: list[Lease | None] = [None] * size
         self.generations = [0] * size
         self.allocators = [founder] * size
         self.free: dict[int, None] = {}
-        self.free_elsewhere: dict[int, bytes] = {}
+        self.free_elsewhere: dict[int, NodeIdentity] = {}
         self.subnet: SubnetLeases | None = None
         self.is_own = self.is_open = False
         self.offered = self.leased = self.taken = 0

@@ -10,7 +10,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..errors import require
 from ..pool import Pool
 from .limits import remember
@@ -19,7 +19,7 @@ MAX_OUTSIDE = 1 << 18  # blocks tracked outside the pool, in subnets that only p
 _SCAN_BELOW = 16  # ranges are scanned if fewer than one in so many random draws hit a free block
 
 ZERO_ID = bytes(8)
-UNKNOWN_ADDRESS = bytes(16)
+UNKNOWN_ADDRESS = NodeIdentity(bytes(16))
 DRIFT = 0.02  # maximum relative drift between two clocks, 1 % each
 MAX_TIMEOUT_S = 65535  # the claim lifetime field has 16 bits
 TRANSIT_S = 10.0  # maximum message delay, including retransmissions
@@ -165,7 +165,7 @@ class Block:
     expires_at: float = 0.0
 
     owner_id: bytes = ZERO_ID
-    owner_address: bytes = UNKNOWN_ADDRESS
+    owner_address: NodeIdentity = UNKNOWN_ADDRESS
     timeout_s: int = 0
     is_relayed: bool = False
     announced_at: float = -math.inf
@@ -180,11 +180,11 @@ class Block:
     next_inquiry_at: float = 0.0
     inquiry_gap_s: float = 0.0
     is_forfeited: bool = False
-    consents: frozenset[bytes] = frozenset()
+    consents: frozenset[NodeIdentity] = frozenset()
 
     is_saved: bool = False
     is_resumed: bool = False
-    former_owner: bytes = UNKNOWN_ADDRESS
+    former_owner: NodeIdentity = UNKNOWN_ADDRESS
     empty_since: float = 0.0
     objected_at: float = -math.inf
     objection_wait_s: float = 0.0
@@ -194,7 +194,7 @@ class Block:
         self.claim_count, self.consents = 0, frozenset()
         self.next_inquiry_at = self.claimed_since = at
 
-    def is_claimed_by(self, address: bytes) -> bool:
+    def is_claimed_by(self, address: NodeIdentity) -> bool:
         """Return whether the peer at ``address`` is the known owner of this block."""
         return self.state is BlockState.CLAIMED and self.owner_address == address
 
@@ -278,7 +278,7 @@ class BlockTable:
         self.changed: list[BlockIndex] = []  # blocks with another state or owner
         self.counts = [0] * len(BlockState)
         self.freed: OrderedDict[BlockIndex, None] = OrderedDict()  # previously owned FREE blocks, oldest first
-        self.claims_of: dict[bytes, int] = {}  # how many blocks are CLAIMED by the node at each address
+        self.claims_of: dict[NodeIdentity, int] = {}  # how many blocks are CLAIMED by the node at each address
         # Heap of (expiry, index). A refresh leaves the old entry, which is requeued when it surfaces.
         self._timeouts: list[tuple[float, BlockIndex]] = []
         self._queued_at: dict[BlockIndex, float] = {}
@@ -324,7 +324,7 @@ class BlockTable:
         changed, self.changed = self.changed, []
         return changed
 
-    def set_owner(self, block: Block, node_id: bytes, address: bytes) -> None:
+    def set_owner(self, block: Block, node_id: bytes, address: NodeIdentity) -> None:
         """Set the owner of an address block, and update the claim counts per node."""
         if block.state is BlockState.CLAIMED:
             self._count_claim(block.owner_address, -1)
@@ -334,7 +334,14 @@ class BlockTable:
         block.owner_id, block.owner_address = node_id, address
 
     def enter_claim(
-        self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_relayed: bool = False
+        self,
+        block: Block,
+        node_id: bytes,
+        address: NodeIdentity,
+        timeout_s: int,
+        now: float,
+        *,
+        is_relayed: bool = False,
     ) -> None:
         """Record the owner and lifetime of a peer's block claim. ``is_relayed``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
@@ -346,7 +353,7 @@ class BlockTable:
         block.claim_expires_at, block.slack_s = now + timeout_s, 0.0
         self.set_expiry(block, block.claim_expires_at)
 
-    def _count_claim(self, address: bytes, change: int) -> None:
+    def _count_claim(self, address: NodeIdentity, change: int) -> None:
         count = self.claims_of.get(address, 0) + change
         if count > 0:
             self.claims_of[address] = count

@@ -6,6 +6,7 @@ import math
 import random
 from typing import get_args
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import (
     INCARNATION_SIZE,
     MAX_CLAIMS_PER_PACKET,
@@ -134,7 +135,7 @@ class Context:
         self.config = config
         self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
 
-    def identify(self, mac: bytes, address: bytes) -> None:
+    def identify(self, mac: bytes, address: NodeIdentity) -> None:
         """Set this node's identity, and its id: the MAC followed by two zero bytes."""
         self.node_id = mac + b"\0\0"
         self.address = self.transport.identity = address
@@ -164,7 +165,7 @@ class Context:
         is_arbitrated = self.config.has_registry  # the registry arbitrates claims even in a partition
         return self.has(Safeguard.MISSING_PEERS) and not self.config.prefer_availability and not is_arbitrated
 
-    def outranks_us(self, node_id: bytes, source: bytes, *, is_claim: bool = False) -> bool:
+    def outranks_us(self, node_id: bytes, source: NodeIdentity, *, is_claim: bool = False) -> bool:
         """Return whether a peer wins a block dispute with this node: by higher node id, then higher address.
 
         Without the tie-break, as in ddhcpd, nodes with equal ids both yield to a claim and neither to an inquiry.
@@ -262,7 +263,7 @@ class Context:
                 self._send(self.transport.wrap(sealed, locator, is_multicast=True), locator, durable, None)
 
     def unicast(
-        self, data: bytes, destination: bytes, kind: str, durable: bool = False, binding: int | None = None
+        self, data: bytes, destination: NodeIdentity, kind: str, durable: bool = False, binding: int | None = None
     ) -> None:
         """Send a datagram to one peer; ``kind`` names the message in the statistics."""
         if (self.link_up and not self.has_carrier) or self.is_muted:
@@ -283,7 +284,7 @@ class Context:
         self.counters["direct.send_byte"] += len(data)
         self.effects.append(SendUnicast(data, destination, durable, binding))
 
-    def send_extension(self, destination: bytes, message: ExtensionMessage, durable: bool = False) -> None:
+    def send_extension(self, destination: NodeIdentity, message: ExtensionMessage, durable: bool = False) -> None:
         """Send a message of ddhcp's protocol extension to one peer."""
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from .blocks import DRIFT
 from .context import Context
 from .lease import SELF, Lease
@@ -57,14 +57,14 @@ class FailoverTimes:
         """Return when even a full-length lease from a lost member of a replica set has ended."""
         return replicas.lost_at + with_margin_s(self.longest_s(replicas.index))
 
-    def recovered_at(self, replicas: ReplicaSet, node: bytes) -> float:
+    def recovered_at(self, replicas: ReplicaSet, node: NodeIdentity) -> float:
         """Return when the last lease ends that a member granted before its loss and may have forgotten."""
         member = replicas.members[node]
         return (
             -math.inf if member.lost_at is None or member.is_cleared else member.lost_at + self.lead_s(replicas.index)
         )
 
-    def is_recovering(self, replicas: ReplicaSet, node: bytes, now: float) -> bool:
+    def is_recovering(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> bool:
         """Return whether :meth:`recovered_at` lies ahead; cheap enough for every request."""
         lost_at = replicas.members[node].lost_at
         is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Set
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -128,9 +128,9 @@ class FreeAddresses:
 
     def _check_free_index(self) -> None:
         """Raise ``InvariantError`` unless exactly the unbound dynamic addresses are indexed, each at its allocator."""
-        counts: Counter[tuple[int, bytes]] = Counter()
+        counts: Counter[tuple[int, NodeIdentity]] = Counter()
         for block in self._blocks.values():
-            free: dict[int, bytes] = {}
+            free: dict[int, NodeIdentity] = {}
             for address in self.plan.dynamic_addresses(block.index):
                 lease, allocator = block.bindings[address - block.first], block.allocators[address - block.first]
                 if address not in self._blocked and (lease is None or not is_taken(lease.state)):
@@ -175,7 +175,7 @@ class FreeAddresses:
         """Return how many addresses of a scope this node can allocate."""
         return self._subnets[scope].free_count
 
-    def free_at(self, scope: int, node: bytes) -> int:
+    def free_at(self, scope: int, node: NodeIdentity) -> int:
         """Return how many free addresses of a scope another node holds in the stored blocks."""
         return self._subnets[scope].free_elsewhere.get(node, 0)
 
@@ -222,16 +222,16 @@ class FreeAddresses:
                     found.append(address)
         return found
 
-    def allocator(self, address: int) -> bytes:
+    def allocator(self, address: int) -> NodeIdentity:
         """Return the node that may allocate an address of a stored block while it is free."""
         block = self._block_at(address)
         return block.allocators[address - block.first]
 
-    def allocators(self, index: BlockIndex) -> list[bytes]:
+    def allocators(self, index: BlockIndex) -> list[NodeIdentity]:
         """Return the nodes that may assign a block's addresses, each once."""
         return list(dict.fromkeys(self._blocks[index].allocators))
 
-    def unbound_at(self, index: BlockIndex, node: bytes) -> list[int]:
+    def unbound_at(self, index: BlockIndex, node: NodeIdentity) -> list[int]:
         """Return the unbound addresses of a block that ``node`` may assign, including excluded and reserved ones."""
         block = self._blocks[index]
         return [

@@ -14,6 +14,7 @@ from itertools import chain
 from typing import Final
 
 from ...primitives.digests import blake2b
+from ...primitives.identifiers import NodeIdentity
 from ..identity.peer import MAX_PEERS
 
 POINTS: Final = 8  # per node; keeps most shares within a third of the mean
@@ -25,13 +26,13 @@ _POINTS: Final = struct.Struct(f">{POINTS}L")
 
 
 @lru_cache(maxsize=MAX_PEERS)
-def points(address: bytes) -> tuple[int, ...]:
+def points(address: NodeIdentity) -> tuple[int, ...]:
     """Return the sorted hash ring positions of the node at ``address`` (16 bytes)."""
     return tuple(sorted(_POINTS.unpack(blake2b(address, digest_size=_POINTS.size).digest())))
 
 
 @lru_cache(maxsize=MAX_PEERS)
-def _numbered_points(address: bytes) -> tuple[int, ...]:
+def _numbered_points(address: NodeIdentity) -> tuple[int, ...]:
     """Return a node's hash ring positions, each combined with its address into one sortable integer."""
     number = int.from_bytes(address, "big")
     return tuple(point << _ADDRESS_BITS | number for point in points(address))
@@ -40,20 +41,20 @@ def _numbered_points(address: bytes) -> tuple[int, ...]:
 class HashRing:
     """A consistent hash ring of node addresses, with logarithmic lookup."""
 
-    def __init__(self, addresses: Iterable[bytes] = ()) -> None:
-        self._nodes: dict[bytes, None] = dict.fromkeys(addresses)
+    def __init__(self, addresses: Iterable[NodeIdentity] = ()) -> None:
+        self._nodes: dict[NodeIdentity, None] = dict.fromkeys(addresses)
         # Position and address in one integer, for fast comparison.
         self._points: list[int] = sorted(chain.from_iterable(map(_numbered_points, self._nodes)))
         # The node of each point.
-        self._owners: list[bytes] = [(point & _ADDRESS_MASK).to_bytes(16, "big") for point in self._points]
+        self._owners = [NodeIdentity((point & _ADDRESS_MASK).to_bytes(16, "big")) for point in self._points]
 
-    def __contains__(self, address: bytes) -> bool:
+    def __contains__(self, address: NodeIdentity) -> bool:
         return address in self._nodes
 
     def __len__(self) -> int:
         return len(self._nodes)
 
-    def add(self, address: bytes) -> None:
+    def add(self, address: NodeIdentity) -> None:
         """Add a node to the hash ring, unless it is present."""
         if address not in self._nodes:
             self._nodes[address] = None
@@ -62,7 +63,7 @@ class HashRing:
                 self._points.insert(at, point)
                 self._owners.insert(at, address)
 
-    def arcs(self, address: bytes) -> list[tuple[int, int]]:
+    def arcs(self, address: NodeIdentity) -> list[tuple[int, int]]:
         """Return the (start, end) arcs of the hash ring that belong to a node. The last may end beyond ``RING``."""
         found = []
         for point in points(address):
@@ -71,10 +72,10 @@ class HashRing:
             found.append((point, end if following < len(self._points) else end + RING))
         return found
 
-    def before(self, place: int, count: int, is_eligible: Callable[[bytes], bool]) -> tuple[bytes, ...]:
+    def before(self, place: int, count: int, is_eligible: Callable[[NodeIdentity], bool]) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` nodes that satisfy ``is_eligible``, walking the ring backwards from ``place``."""
-        found: list[bytes] = []
-        passed: set[bytes] = set()
+        found: list[NodeIdentity] = []
+        passed: set[NodeIdentity] = set()
         start = bisect_left(self._points, (place + 1) << _ADDRESS_BITS)
         for number in range(1, len(self._points) + 1):
             if len(found) >= count or len(passed) == len(self._nodes):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...dhcp import Message
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm.sync import BlockSection
 from ..identity.peer import Peer
 
@@ -41,7 +41,7 @@ class ScopesRenumbered:
 class RecordsStored:
     """The node at ``member`` has stored the lease records in these replication message sections."""
 
-    member: bytes
+    member: NodeIdentity
     sections: list[BlockSection]
 
 

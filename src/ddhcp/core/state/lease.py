@@ -6,9 +6,10 @@ import enum
 import math
 from typing import Final
 
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..records import StoredLease
 
-SELF: Final = b""  # this node, wherever a node's address is expected
+SELF: Final = NO_PEER  # this node, wherever a node's address is expected
 MAX_UINT32: Final = 0xFFFFFFFF
 FREE_ROW: Final = "free"  # the stored state of an address without a client
 
@@ -77,11 +78,11 @@ class Lease:
         self.fqdn_flags = -1
         self.term_s = 0
         self.is_pending = self.has_agreed = False
-        self.agreed_by: tuple[bytes, ...] | None = None
+        self.agreed_by: tuple[NodeIdentity, ...] | None = None
         self.released_at: float | None = None
         self.since: float | None = None
         self.renewed_at = self.granted_at = self.moved_at = -math.inf
-        self.place = b""
+        self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
     def was_renewed(self) -> bool:
@@ -99,7 +100,7 @@ class Lease:
         if term_s > self.term_s:
             self.term_s, self.held_until = term_s, 0.0
 
-    def stored(self, generation: int = 0, allocator: bytes = SELF) -> StoredLease:
+    def stored(self, generation: int = 0, allocator: NodeIdentity = SELF) -> StoredLease:
         """Return this binding as a row of the lease store."""
         is_leased = self.state is LEASED
         return StoredLease(

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..errors import require
 from ..records import StoredLease
 from .address_plan import AddressPlan
@@ -103,7 +103,7 @@ class LeaseTable(FreeAddresses):
 
     # --- blocks ---------------------------------------------------------------------------------
 
-    def add_block(self, index: BlockIndex, founder: bytes) -> None:
+    def add_block(self, index: BlockIndex, founder: NodeIdentity) -> None:
         """Begin to store a block, with all addresses free and assignable by the node ``founder``."""
         require(index not in self._blocks, "a block is stored once")
         block = self._blocks[index] = BlockLeases(
@@ -134,7 +134,7 @@ class LeaseTable(FreeAddresses):
         block.is_own = is_own
         self._tally_block(block, 1)
 
-    def set_founder(self, index: BlockIndex, founder: bytes) -> None:
+    def set_founder(self, index: BlockIndex, founder: NodeIdentity) -> None:
         """Let the node ``founder`` assign those addresses of a block that have no lease record."""
         for address in self._blocks[index].addresses():
             if not self.generation(address):
@@ -389,7 +389,7 @@ class LeaseTable(FreeAddresses):
         """Return the ended binding that an address had before it was offered, if any."""
         return self._displaced.get(address)
 
-    def set_version(self, address: int, generation: int, allocator: bytes) -> None:
+    def set_version(self, address: int, generation: int, allocator: NodeIdentity) -> None:
         """Set the version of an address's lease record, and the node that may assign the address."""
         block = self._block_at(address)
         offset = address - block.first

@@ -15,6 +15,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import (
     CHALLENGE,
     MAX_STAMP,
@@ -116,7 +117,7 @@ class Authenticator:
         ring: KeyRing | None,
         epoch: bytes,
         *,
-        own_address: Callable[[], bytes],
+        own_address: Callable[[], NodeIdentity],
         write: Callable[[Challenge], bytes],
         send: Callable[[bytes, bytes], None],
         count: Callable[[str], None],
@@ -128,8 +129,8 @@ class Authenticator:
         self._write = write
         self._send = send
         self._count = count
-        self.on_trusted: Callable[[bytes, bytes, float], None] = lambda address, locator, now: None
-        self._sessions: OrderedDict[bytes, _Session] = OrderedDict()
+        self.on_trusted: Callable[[NodeIdentity, bytes, float], None] = lambda address, locator, now: None
+        self._sessions: OrderedDict[NodeIdentity, _Session] = OrderedDict()
         self._floors = (1, 1)
         self._floor_at = 0.0
 
@@ -139,16 +140,16 @@ class Authenticator:
             self._sealer.renew(ring)
             self.is_mixed = ring.is_mixed
 
-    def is_trusted(self, address: bytes) -> bool:
+    def is_trusted(self, address: NodeIdentity) -> bool:
         """Return whether the node at ``address`` has proved that it holds the swarm key."""
         session = self._sessions.get(address)
         return session is not None and bool(session.epoch)
 
-    def is_unauthenticated(self, address: bytes) -> bool:
+    def is_unauthenticated(self, address: NodeIdentity) -> bool:
         """Return whether the node at ``address`` is unauthenticated, but accepted because ``key-mode`` is "mixed"."""
         return self.is_mixed and not self.is_trusted(address)
 
-    def forget(self, address: bytes) -> None:
+    def forget(self, address: NodeIdentity) -> None:
         """Discard the anti-replay state of a peer that no longer uses the swarm key."""
         self._sessions.pop(address, None)
 
@@ -179,7 +180,7 @@ class Authenticator:
         sealed = self._sealer.seal(data, self._own_address(), MULTICAST_GROUP)
         return [sealed, data] if self.is_mixed else [sealed]
 
-    def wrap_unicast(self, data: bytes, destination: bytes) -> bytes:
+    def wrap_unicast(self, data: bytes, destination: NodeIdentity) -> bytes:
         """Return the datagram for a unicast, authenticated unless the peer has no swarm key."""
         if self._sealer is None or self.is_unauthenticated(destination):
             return data
@@ -187,12 +188,12 @@ class Authenticator:
 
     # --- receiving ------------------------------------------------------------------------------
 
-    def open_without_session(self, data: bytes, source: bytes) -> bytes:
+    def open_without_session(self, data: bytes, source: NodeIdentity) -> bytes:
         """Verify a multicast whose content guards against replay. Raises ``DecodeError``."""
         return data if self._sealer is None else self._sealer.open(data, source, MULTICAST_GROUP).data
 
     def incoming(
-        self, data: bytes, source: bytes, is_multicast: bool, now: float, locator: bytes = b""
+        self, data: bytes, source: NodeIdentity, is_multicast: bool, now: float, locator: bytes = b""
     ) -> list[tuple[bytes, bool]]:
         """Authenticate a peer's datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops.
 
@@ -226,7 +227,7 @@ class Authenticator:
         self._hold(session, _Held(opened, is_multicast, now + ANSWER_WITHIN_S))
         return []
 
-    def _session(self, source: bytes) -> _Session:
+    def _session(self, source: NodeIdentity) -> _Session:
         """Return or create a sender's anti-replay state.
 
         Only messages with a valid authentication tag get here and can fill the table.
@@ -243,12 +244,12 @@ class Authenticator:
             del session.held[0]
         session.held.append(message)
 
-    def _challenge(self, session: _Session, source: bytes, now: float) -> None:
+    def _challenge(self, session: _Session, source: NodeIdentity, now: float) -> None:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
             self._send_challenge(Challenge(self._nonce(session, now), NO_NONCE, 0), session, source)
 
     def _on_challenge(
-        self, session: _Session, source: bytes, opened: Opened, is_recent: bool, now: float
+        self, session: _Session, source: NodeIdentity, opened: Opened, is_recent: bool, now: float
     ) -> list[tuple[bytes, bool]]:
         """Handle a peer's authentication challenge or response. An unverified challenger is challenged in return."""
         challenge = _read_challenge(opened.data)
@@ -261,7 +262,7 @@ class Authenticator:
         return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
 
     def _on_proof(
-        self, session: _Session, source: bytes, opened: Opened, floor: int, now: float
+        self, session: _Session, source: NodeIdentity, opened: Opened, floor: int, now: float
     ) -> list[tuple[bytes, bool]]:
         """Accept a peer's valid authentication response, and return the buffered messages that are fresh."""
         is_new = session.epoch != opened.epoch
@@ -288,7 +289,7 @@ class Authenticator:
             session.nonce, session.challenged_at = self._sealer.nonce(), now
         return session.nonce
 
-    def _send_challenge(self, challenge: Challenge, session: _Session, destination: bytes) -> None:
+    def _send_challenge(self, challenge: Challenge, session: _Session, destination: NodeIdentity) -> None:
         assert self._sealer is not None
         data = self._write(challenge)
         self._send(self._sealer.seal(data, self._own_address(), destination), session.locator)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 
+from ...primitives.identifiers import NodeIdentity
 from ..address_set import AddressSet
 from ..compat.classic import ClassicPresence
 from ..compat.older_versions import OlderPeers
@@ -23,25 +24,25 @@ class Peers:
 
     def __init__(self, claim_lifetime_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
         self._silence_s = claim_lifetime_s
-        self._peers: dict[bytes, Peer] = {}
-        self._sharing: dict[bytes, Peer] = {}  # peers to be added to the hash ring
+        self._peers: dict[NodeIdentity, Peer] = {}
+        self._sharing: dict[NodeIdentity, Peer] = {}  # peers to be added to the hash ring
         self._sharing_until = math.inf  # lower bound for the next removal from the ring
         self._scanned_at = -math.inf
         self._has_evicted_member = False
-        self._identified: dict[bytes, Peer] = {}  # newly identified ddhcp peers
+        self._identified: dict[NodeIdentity, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
         self.older = OlderPeers(self._running_ddhcp)
         self._none_missing = (-math.inf, math.inf)  # interval in which no peer can be missing
-        self.partners: dict[bytes, Peer] = {}
-        self.retired: dict[bytes, float] = {}  # since when, by identity; until that node is heard again
+        self.partners: dict[NodeIdentity, Peer] = {}
+        self.retired: dict[NodeIdentity, float] = {}  # since when, by identity; until that node is heard again
         self._names: dict[str, int] = {}  # number of peers by name
-        self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
-        self.unconfirmed: dict[bytes, Peer] = {}  # those that have not seen this node's current pool
+        self.other_homes: dict[NodeIdentity, Peer] = {}  # the peers whose home prefix differs
+        self.unconfirmed: dict[NodeIdentity, Peer] = {}  # those that have not seen this node's current pool
 
     def __len__(self) -> int:
         return len(self._peers)
 
-    def note_message(self, address: bytes, node_id: bytes, now: float) -> Peer:
+    def note_message(self, address: NodeIdentity, node_id: bytes, now: float) -> Peer:
         """Record a message from the node at ``address``, and return its entry."""
         peer = self._peers.get(address)
         if peer is None:
@@ -59,7 +60,7 @@ class Peers:
         self._join_ring(peer)
         return peer
 
-    def pin(self, address: bytes) -> Peer:
+    def pin(self, address: NodeIdentity) -> Peer:
         """Return the peer at ``address``, even if never seen, and protect it from eviction from the peer table."""
         peer = self._peers.get(address)
         if peer is None:
@@ -206,7 +207,7 @@ class Peers:
     def __iter__(self) -> Iterator[Peer]:
         return iter(self._peers.values())
 
-    def note_missing(self, address: bytes, node_id: bytes, until: float, now: float) -> Peer:
+    def note_missing(self, address: NodeIdentity, node_id: bytes, until: float, now: float) -> Peer:
         """Record a second-hand report that a peer has block claims up to ``until``, and return its entry."""
         peer = self._entry(address, node_id)
         self.note_claim(peer, until)
@@ -214,14 +215,14 @@ class Peers:
             self._join_ring(peer)
         return peer
 
-    def assume_active(self, address: bytes, node_id: bytes, until: float) -> None:
+    def assume_active(self, address: NodeIdentity, node_id: bytes, until: float) -> None:
         """Assume that a ddhcp peer restored from the lease store is active up to ``until``."""
         peer = self._entry(address, node_id)
         peer.awaited_until = max(peer.awaited_until, until)
         if address in self._peers:
             self._join_ring(peer)
 
-    def _entry(self, address: bytes, node_id: bytes) -> Peer:
+    def _entry(self, address: NodeIdentity, node_id: bytes) -> Peer:
         """Return or create a peer's entry. It is not stored if the table is full or the address is all zeros."""
         peer = self._peers.get(address)
         if peer is None:
@@ -310,6 +311,6 @@ class Peers:
         """Return whether a peer runs ddhcp, did so according to the lease store, or has never been seen directly."""
         return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == -math.inf
 
-    def get(self, address: bytes) -> Peer | None:
+    def get(self, address: NodeIdentity) -> Peer | None:
         """Return the peer at ``address``, if it is known."""
         return self._peers.get(address)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
 from ..errors import require
@@ -24,7 +24,7 @@ JOINING: Final = 0  # may lack records: it renews those it has, but does not all
 ACTIVE: Final = 1
 DOWN: Final = 2
 
-NOBODY: Final = bytes(16)  # the founder of a set that holds reserved addresses of an unclaimed block
+NOBODY: Final = NodeIdentity(bytes(16))  # the founder of a set that holds reserved addresses of an unclaimed block
 SYNC_WAIT_S: Final = 1.0  # renewals wait this long for the first comparison; allocation waits until it ends
 _MAX_ROUND: Final = 0xFFFF
 
@@ -38,41 +38,41 @@ class ReplicaSet:
         "uncompared", "unknown_leases_until", "unmerged",
     )  # fmt: skip
 
-    def __init__(self, index: BlockIndex, epoch: int, founder: bytes) -> None:
+    def __init__(self, index: BlockIndex, epoch: int, founder: NodeIdentity) -> None:
         self.index = index
         self.epoch = epoch  # 0 until a member has claimed the block
         self.founder = founder
-        self.members: dict[bytes, StoredMember] = {}  # always has SELF, and not as DOWN
+        self.members: dict[NodeIdentity, StoredMember] = {}  # always has SELF, and not as DOWN
         self.peers: list[Peer] = []  # exactly the other members that are not down
         self.lost_at = -math.inf  # the latest loss of a member whose grants may be unknown here
         self.joined_at = -math.inf  # when this node joined on invitation
         self.has_chosen_members = False
-        self.refused: tuple[bytes, ...] = ()  # nodes that declined to join
-        self.intact: tuple[bytes, ...] = ()  # members that rejoin with all the records that they had
+        self.refused: tuple[NodeIdentity, ...] = ()  # nodes that declined to join
+        self.intact: tuple[NodeIdentity, ...] = ()  # members that rejoin with all the records that they had
         # Comparison.
         self.round = 1  # never 0, which in SYNC means that none is requested
-        self.uncompared: list[bytes] = []  # the peers that have not completed this round
+        self.uncompared: list[NodeIdentity] = []  # the peers that have not completed this round
         self.syncing_since: float | None = None  # since when this node's records may be stale
         self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
         self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
         self.unmerged: list[bytes] = []  # new members that may have another set's leases; implies ``syncing_since``
         # Other claimants.
-        self.contender = b""  # a non-member that announced the block while this node did
-        self.outsider = b""  # a node whose claim began after it left the set
+        self.contender = NO_PEER  # a non-member that announced the block while this node did
+        self.outsider = NO_PEER  # a node whose claim began after it left the set
         self.unknown_leases_until: float | None = None  # a non-member may have leased addresses until then
         self.adopted_at: float | None = None  # since when the adoption of the block awaits consent
 
-    def has_live(self, node: bytes) -> bool:
+    def has_live(self, node: NodeIdentity) -> bool:
         """Return whether ``node`` is a replica set member that is not down."""
         member = self.members.get(node)
         return member is not None and member.state != DOWN
 
-    def has_active(self, node: bytes) -> bool:
+    def has_active(self, node: NodeIdentity) -> bool:
         """Return whether ``node`` is a replica set member that has all lease records."""
         member = self.members.get(node)
         return member is not None and member.state == ACTIVE
 
-    def is_represented_by(self, claimant: bytes) -> bool:
+    def is_represented_by(self, claimant: NodeIdentity) -> bool:
         """Return whether a node claims the address block for this replica set, rather than for one of its own."""
         return claimant in self.members and claimant != self.outsider
 
@@ -122,7 +122,7 @@ class ReplicaSets:
         self._leases = leases
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
-        self._by_peer: dict[bytes, dict[BlockIndex, ReplicaSet]] = {}
+        self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -139,7 +139,7 @@ class ReplicaSets:
         """Return all replica sets."""
         return self._sets.values()
 
-    def shared_with(self, node: bytes) -> Collection[ReplicaSet]:
+    def shared_with(self, node: NodeIdentity) -> Collection[ReplicaSet]:
         """Return the replica sets in which ``node`` is a live member."""
         shared = self._by_peer.get(node)
         return () if shared is None else shared.values()
@@ -149,11 +149,11 @@ class ReplicaSets:
         found = self._sets.get(index)
         return found is not None and bool(found.peers)
 
-    def seniority(self, replicas: ReplicaSet, node: bytes) -> tuple[int, bytes]:
+    def seniority(self, replicas: ReplicaSet, node: NodeIdentity) -> tuple[int, bytes]:
         """Return the sort key of a replica set member by the order of joining."""
         return replicas.members[node].rank, node or self._context.address
 
-    def precedes(self, replicas: ReplicaSet, node: bytes) -> bool:
+    def precedes(self, replicas: ReplicaSet, node: NodeIdentity) -> bool:
         """Return whether replica ``node`` outranks this one as a block's owner: the first claimant, else the oldest."""
         if replicas.founder in (node, SELF):
             return replicas.founder == node
@@ -215,7 +215,7 @@ class ReplicaSets:
             self.refound(replicas, epoch, SELF)
             self.to_send[index] = None
 
-    def refound(self, replicas: ReplicaSet, epoch: int, founder: bytes) -> None:
+    def refound(self, replicas: ReplicaSet, epoch: int, founder: NodeIdentity) -> None:
         """Change a replica set's founder, the node that assigns the addresses without a lease record."""
         replicas.epoch, replicas.founder = epoch, founder
         self._leases.set_founder(replicas.index, founder)
@@ -231,7 +231,7 @@ class ReplicaSets:
 
     # --- membership -------------------------------------------------------------------------------
 
-    def join(self, replicas: ReplicaSet, node: bytes, lost_at: float | None = None) -> None:
+    def join(self, replicas: ReplicaSet, node: NodeIdentity, lost_at: float | None = None) -> None:
         """Add or readmit ``node`` to a replica set as its newest member."""
         if lost_at is not None:
             self.note_intact(replicas, node, False)
@@ -240,7 +240,7 @@ class ReplicaSets:
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
         self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
 
-    def set_state(self, replicas: ReplicaSet, node: bytes, state: int, lost_at: float | None = None) -> None:
+    def set_state(self, replicas: ReplicaSet, node: NodeIdentity, state: int, lost_at: float | None = None) -> None:
         """Advance a replica set member to ACTIVE or DOWN."""
         require(node != SELF if state == DOWN else node == SELF, "a member activates itself; others declare it down")
         self.update(replicas, StoredMember(node, replicas.members[node].rank, state, lost_at))
@@ -279,12 +279,12 @@ class ReplicaSets:
         """Record that replicas have been selected for an address block, even if there was no candidate."""
         replicas.has_chosen_members = True
 
-    def note_refusal(self, replicas: ReplicaSet, node: bytes, now: float) -> None:
+    def note_refusal(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
         """Remove a node that has left a replica set or refuses to join it, and do not invite it again."""
         replicas.refused = (*replicas.refused, node)
         self.set_state(replicas, node, DOWN, now)
 
-    def forget_refusals(self, node: bytes) -> None:
+    def forget_refusals(self, node: NodeIdentity) -> None:
         """Allow inviting a node again to the replica sets that it refused."""
         for replicas in self._sets.values():
             if node in replicas.refused:
@@ -294,7 +294,7 @@ class ReplicaSets:
         """Allow inviting all nodes again after a member failed. A dismissed surplus member looks like a refusal."""
         replicas.refused = ()
 
-    def change_own_identity(self, replicas: ReplicaSet, former: bytes, down_at: float | None) -> None:
+    def change_own_identity(self, replicas: ReplicaSet, former: NodeIdentity, down_at: float | None) -> None:
         """Rejoin a replica set under a new identity. The ``former`` one remains a member, down unless that is None."""
         own = replicas.members[SELF]
         self.close(replicas.index)
@@ -325,7 +325,7 @@ class ReplicaSets:
         if replicas.unknown_leases_until is not None or replicas.adopted_at is not None:
             self.close(replicas.index)
 
-    def note_intact(self, replicas: ReplicaSet, node: bytes, is_intact: bool) -> None:
+    def note_intact(self, replicas: ReplicaSet, node: NodeIdentity, is_intact: bool) -> None:
         """Record whether a replica set member rejoins with all its lease records."""
         replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
 
@@ -337,14 +337,14 @@ class ReplicaSets:
         if uncovered:
             self.save(replicas)
 
-    def clear(self, replicas: ReplicaSet, node: bytes) -> None:
+    def clear(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
         """Record that this node knows all that a member granted before its loss, which ends the waits for that."""
         member = replicas.members[node]
         if member.lost_at is not None and not member.is_cleared:
             replicas.members[node] = replace(member, is_cleared=True)
             self.save(replicas)
 
-    def note_contender(self, replicas: ReplicaSet, node: bytes) -> None:
+    def note_contender(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
         """Record that a node outside the replica set claims an address block that this node claims."""
         replicas.contender = node
         self.to_review[replicas.index] = None
@@ -353,13 +353,13 @@ class ReplicaSets:
         """Record that a peer has begun to claim a stored block. A former member may have founded another set."""
         # A stale claim of a dead partner must not keep the survivor from serving.
         is_insider = replicas.has_live(peer.address) or bool(peer.partner_address) or peer.is_down
-        replicas.outsider = b"" if is_insider else peer.address
+        replicas.outsider = NO_PEER if is_insider else peer.address
 
     def settle_dispute(self, replicas: ReplicaSet) -> bool:
         """End a dispute over an address block if the other claimant's leases are merged; return whether it ended."""
         is_merged = bool(replicas.contender) and replicas.has_active(replicas.contender) and not replicas.uncompared
         if is_merged:
-            replicas.contender = b""
+            replicas.contender = NO_PEER
         return is_merged
 
     def prune(self, replicas: ReplicaSet, before: float) -> None:
@@ -385,7 +385,7 @@ class ReplicaSets:
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
         if replicas.has_live(replicas.outsider):
-            replicas.outsider = b""
+            replicas.outsider = NO_PEER
         replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=-math.inf)
         self.to_review[replicas.index] = None
 
@@ -404,7 +404,7 @@ class ReplicaSets:
             self.close(replicas.index)
             self.compare(replicas)
 
-    def await_merge(self, replicas: ReplicaSet, nodes: list[bytes], now: float) -> None:
+    def await_merge(self, replicas: ReplicaSet, nodes: list[NodeIdentity], now: float) -> None:
         """Stop allocating until these live members have compared records or are down, even if they are unreachable."""
         replicas.unmerged += [node for node in nodes if node not in replicas.unmerged]
         self.resynchronise(replicas, now)
@@ -429,7 +429,7 @@ class ReplicaSets:
             return math.inf
         return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
 
-    def note_compared(self, replicas: ReplicaSet, node: bytes, number: int) -> None:
+    def note_compared(self, replicas: ReplicaSet, node: NodeIdentity, number: int) -> None:
         """Record that ``node`` has completed lease record comparison ``number``."""
         if number == replicas.round and node in replicas.uncompared:
             replicas.uncompared.remove(node)

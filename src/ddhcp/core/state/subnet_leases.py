@@ -6,7 +6,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from .client_index import ClientIndex
 
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
@@ -38,7 +38,7 @@ class SubnetLeases:
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
-        self.free_elsewhere: dict[bytes, int] = {}
+        self.free_elsewhere: dict[NodeIdentity, int] = {}
         self.offers: dict[int, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
         self._quarantined: dict[int, float] = {}
@@ -50,7 +50,7 @@ class SubnetLeases:
         if not count:
             del self.with_free[index]
 
-    def count_free_at(self, node: bytes, change: int) -> None:
+    def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""
         count = self.free_elsewhere[node] = self.free_elsewhere.get(node, 0) + change
         if not count:

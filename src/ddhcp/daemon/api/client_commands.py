@@ -8,6 +8,7 @@ from ipaddress import IPv4Address
 from typing import Final
 
 from ...core import Node, dotted
+from ...primitives.identifiers import NodeIdentity
 from ...settings import dhcp
 from ...swarm import MAX_NAME_BYTES
 from ..cluster.dispatcher import ClusterDispatcher
@@ -51,7 +52,7 @@ class ClientCommands:
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
         device_name = "" if host.name else self._device_name(host.mac, arguments)
-        lease: Deferred[tuple[bytes, Client] | None] = settled(None)
+        lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if host.address is not None:
             address = int(host.address)
             taken = next((each for each in self._node.reservations() if each.address == address), None)
@@ -65,7 +66,7 @@ class ClientCommands:
                 raise RequestError('give an "address" or a "name" to reserve')
             return {**edits.reserve(shared.values, [host])[0], **labels.remember(shared, host.mac, device_name)}
 
-        def report(results: tuple[Answer, tuple[bytes, Client] | None]) -> Answer:
+        def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
             blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
             return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
@@ -154,7 +155,7 @@ class ClientCommands:
         has_id = arguments.get("client_id") is not None
         client_id = string_argument(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
 
-        def end(found: tuple[bytes, Client] | None) -> Deferred[Answer]:
+        def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
             if found is None:
                 raise RequestError(f"{dotted(address)} is not leased by any reachable node", "not-found")
             holder, client = found
@@ -167,7 +168,7 @@ class ClientCommands:
 
         return self._cluster.find_lease(address, self._clock()).chain(end)
 
-    def _released(self, holder: bytes, client: Client, *, is_done: bool) -> Deferred[Answer]:
+    def _released(self, holder: NodeIdentity, client: Client, *, is_done: bool) -> Deferred[Answer]:
         name = self._node.inspect.name_of(holder)
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")

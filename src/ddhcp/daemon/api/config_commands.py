@@ -10,6 +10,7 @@ from typing import Any, Final
 from ...control_protocol.protocol import MAX_REQUEST
 from ...core import Node
 from ...dhcp import option_text
+from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, dhcp
 from ...settings.addresses import NETWORK
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
@@ -311,7 +312,7 @@ def _change_row(change: Change, limit: int) -> Answer:
     }
 
 
-def _node_row(name: str, address: bytes, note: str) -> Answer:
+def _node_row(name: str, address: NodeIdentity, note: str) -> Answer:
     return {"name": name or None, "address": address_text(address), "note": note or None}
 
 

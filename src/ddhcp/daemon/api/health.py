@@ -10,6 +10,7 @@ from ...console.durations import duration
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
 from ...core.views import NodeView, PeerView, RegistryView, Totals
+from ...primitives.identifiers import NodeIdentity
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
@@ -98,7 +99,7 @@ def worst_level(problems: Iterable[Problem]) -> str:
 
 def problems(
     node: NodeView,
-    address: bytes,
+    address: NodeIdentity,
     totals: Totals,
     peers: list[PeerView],
     daemon: DaemonState,
@@ -217,7 +218,7 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
 
 
 def _peers(
-    node: NodeView, address: bytes, peers: list[PeerView], others: Sequence[str], daemon: DaemonState
+    node: NodeView, address: NodeIdentity, peers: list[PeerView], others: Sequence[str], daemon: DaemonState
 ) -> Iterable[Problem]:
     # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
     limit_s = SILENT_AFTER * node.block_timeout_s
@@ -238,7 +239,7 @@ def _peers(
             "allow UDP ports 1234 and 1235 over IPv6, and that all nodes use the same link, key and block size (-b).",
         )  # fmt: skip
     peer_names = {peer.address: peer.name for peer in heard}
-    addresses: dict[bytes, set[bytes]] = {node.node_id: {address}} if address != UNKNOWN else {}
+    addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:
         addresses.setdefault(peer.node_id, set()).add(peer.address)
     for node_id, owners in addresses.items():

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from ...core import Node, dotted
+from ...primitives.identifiers import NodeIdentity
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_entry_before, read_periods
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
@@ -80,7 +81,7 @@ class History:
 
         return both(self.read(query), self._cluster.query_history(query, self._clock())).chain(merge)
 
-    def _period(self, row: HistoryRow, reporter: bytes) -> Period:
+    def _period(self, row: HistoryRow, reporter: NodeIdentity) -> Period:
         return Period(row, hostname_text(row.node) or self._name(reporter), is_first_hand=not row.node)
 
     def _close_ended(self, periods: list[Period]) -> Deferred[list[Period]]:
@@ -99,14 +100,14 @@ class History:
             result = both(result, has_ended).map(partial(close, position))
         return result
 
-    def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[bytes]) -> Answer:
+    def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> Answer:
         return {
             "history": [_row(each) for each in periods if query.matches(each.row)][:MAX_ROWS],
             "kept_s": self._recorder.retention_s,
             "silent": [self._name(node) for node in sorted(silent)],
         }
 
-    def _name(self, node: bytes) -> str | None:
+    def _name(self, node: NodeIdentity) -> str | None:
         return self._node.inspect.name_of(node) or address_text(node)
 
 

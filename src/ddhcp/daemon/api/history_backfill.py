@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ..cluster.config_sync import SMALL_SWARM
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.requests import Outcome
@@ -44,7 +45,7 @@ class HistoryBackfill:
         self._cluster = cluster
         self._last_before = last_before
         self._started_at = time.time()
-        self._peers: dict[bytes, _Progress] = {}
+        self._peers: dict[NodeIdentity, _Progress] = {}
         self._check_at = self._now = 0.0
 
     def deadline(self) -> float:
@@ -76,7 +77,7 @@ class HistoryBackfill:
         """When this node last recorded anything before its start. Read once, as copies then fill the gap."""
         return self._last_before(self._started_at)
 
-    def _fetch(self, peer: bytes, since: float) -> Deferred[Outcome]:
+    def _fetch(self, peer: NodeIdentity, since: float) -> Deferred[Outcome]:
         store = partial(self._recorder.copy, peer)
         return self._cluster.history.fetch_since(peer, max(0, int(since) - MARGIN_S), store, self._now)
 

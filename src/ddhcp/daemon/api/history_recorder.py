@@ -15,6 +15,7 @@ from ...core import Node
 from ...core.effects import SaveLease, SavePast, StoreEffect
 from ...core.records import StoredLease, StoredPast
 from ...dhcp import suboptions
+from ...primitives.identifiers import NodeIdentity
 from ...store.history import HistoryRow
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE
@@ -104,7 +105,7 @@ class HistoryRecorder:
         is_own = self._node.inspect.lease(address) is not None
         self._save(_effect(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
 
-    def copy(self, peer: bytes, rows: Sequence[HistoryRow]) -> None:
+    def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
         """Add periods that a peer has recorded, unless this node knows them."""
         name, lasts_until = self._node.inspect.name_of(peer).encode(), time.time() + COPY_LASTS_S
         for row in rows if self.retention_s else ():

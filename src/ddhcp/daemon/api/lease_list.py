@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from ...core import Node, Pool, dotted
 from ...core.records import StoredLease
+from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE, hostname_text, lease_row
 
@@ -39,7 +40,7 @@ class LeaseList:
         rows = []
         for lease in leases:
             block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
-            owner = block.owner_address if block is not None else b""
+            owner = block.owner_address if block is not None else NO_PEER
             seen = inspect.sighting(lease.address) if not is_replica else None
             rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=seen, owner=owner, inspect=inspect))
         return rows

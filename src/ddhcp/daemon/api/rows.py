@@ -11,6 +11,7 @@ from ...core.inspection.tables import Inspection
 from ...core.policy import Reservation
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings.addresses import read_mac
 
 UNKNOWN = bytes(16)
@@ -22,7 +23,7 @@ def address_text(address: bytes) -> str | None:
     return None if address == UNKNOWN or not address else peer.address_text(address)
 
 
-def node_text(name: str, address: bytes) -> str:
+def node_text(name: str, address: NodeIdentity) -> str:
     """Format a node's name and inter-server link address for display."""
     return f"{name} ({address_text(address)})" if name else f"the node at {address_text(address)}"
 
@@ -70,7 +71,7 @@ def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
 
 
 def lease_row(
-    lease: StoredLease, pool: Pool, now: float, *, name: bytes, seen: Sighting | None, owner: bytes,
+    lease: StoredLease, pool: Pool, now: float, *, name: bytes, seen: Sighting | None, owner: NodeIdentity,
     inspect: Inspection,
 ) -> dict[str, object]:  # fmt: skip
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
@@ -78,9 +79,9 @@ def lease_row(
     ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's owner, None for
     this node. ``node``: name or address of the node that has served the client for ``there_s`` seconds.
     """
-    place = seen.node if seen is not None and seen.node != inspect.address else b""
+    place = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
     name_of = inspect.name_of
-    where = (seen.node or inspect.address) if seen is not None else b""
+    where = (seen.node or inspect.address) if seen is not None else NO_PEER
     return {
         "address": dotted(lease.address),
         "mac": mac_text(lease.chaddr),

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ...core import Node
 from ...core.inspection.subnets import SubnetUsage
 from ...core.pool import dotted
+from ...primitives.identifiers import NodeIdentity
 from .health import FAILING, MAX_NAMED, WARNING, Problem
 from .rows import address_text
 
@@ -91,5 +92,5 @@ def _differences(node: Node) -> Iterator[Problem]:
         yield Problem("plans-differ", WARNING, text)
 
 
-def _name(node: Node, address: bytes) -> str:
+def _name(node: Node, address: NodeIdentity) -> str:
     return node.inspect.name_of(address) or str(address_text(address))

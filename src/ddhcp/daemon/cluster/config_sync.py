@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ..shared_config.manager import ConfigManager
 from .config_transfer import Digests, SnapshotClient, SnapshotServer
 from .legacy_reservations import LegacyReservations
@@ -31,7 +32,7 @@ class ConfigSync:
     """Keeps this node's configuration records equal to those of its peers. ``peers(now)`` lists the reachable ones."""
 
     def __init__(
-        self, manager: ConfigManager, send: Send, peers: Callable[[float], Sequence[bytes]], rng: random.Random
+        self, manager: ConfigManager, send: Send, peers: Callable[[float], Sequence[NodeIdentity]], rng: random.Random
     ) -> None:
         self._manager = manager
         self._send = send
@@ -40,9 +41,9 @@ class ConfigSync:
         self._server = SnapshotServer(manager, send)
         self._client = SnapshotClient(manager, send)
         self.legacy = LegacyReservations(manager, send, rng)
-        self._reported: dict[bytes, int | None] = {}  # hash of each peer's digests; None if it cannot catch up
+        self._reported: dict[NodeIdentity, int | None] = {}  # hash of each peer's digests; None if it cannot catch up
         self._merged = deque([manager.shared.digests], maxlen=MAX_MERGED)
-        self._pending: dict[bytes, Digests] = {}
+        self._pending: dict[NodeIdentity, Digests] = {}
         self._known = frozenset[bytes]()
         self._has_changed = False
         self._started_at = math.inf
@@ -57,13 +58,13 @@ class ConfigSync:
         state = state if manager.is_enabled else ConfigState.OPTED_OUT
         return ConfigSummary(manager.shared.digests, wants_reply, state, manager.note())
 
-    def compare(self, peer: bytes) -> None:
+    def compare(self, peer: NodeIdentity) -> None:
         """Compare the shared configuration with a peer, also in version 0.2's format until its version is known."""
         self._send(peer, self.summary(wants_reply=True))
         if peer not in self._reported:
             self.legacy.compare(peer)
 
-    def handle(self, source: bytes, message: ConfigMessage, now: float) -> None:
+    def handle(self, source: NodeIdentity, message: ConfigMessage, now: float) -> None:
         """Handle a configuration sync message from a trusted peer."""
         if isinstance(message, ConfigSummary):
             self._handle_summary(source, message, now)
@@ -76,7 +77,7 @@ class ConfigSync:
         else:
             self.legacy.handle(source, message)
 
-    def _handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
+    def _handle_summary(self, source: NodeIdentity, summary: ConfigSummary, now: float) -> None:
         takes_part = summary.state is not ConfigState.OPTED_OUT
         self.legacy.peers.discard(source)
         ours = self._manager.matching_digests(summary.digests)
@@ -96,7 +97,7 @@ class ConfigSync:
             if any(digests) and digests != self._manager.shared.digests and digests not in self._merged:
                 self._fetch(source, digests, now)
 
-    def _fetch(self, source: bytes, digests: Digests, now: float) -> None:
+    def _fetch(self, source: NodeIdentity, digests: Digests, now: float) -> None:
         def on_merged() -> None:
             self._merged.append(digests)
             self._send(source, self.summary())
@@ -125,7 +126,7 @@ class ConfigSync:
         if now >= self._check_at:
             self._check(now)
 
-    def _outdated_peers(self, peers: Sequence[bytes]) -> list[bytes]:
+    def _outdated_peers(self, peers: Sequence[NodeIdentity]) -> list[NodeIdentity]:
         current = (hash(self._manager.shared.digests), None)
         return [peer for peer in peers if self._reported.get(peer, 0) not in current]
 

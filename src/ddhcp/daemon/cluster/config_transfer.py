@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 from zlib import crc32
 
+from ...primitives.identifiers import NodeIdentity
 from ..shared_config.entries import is_basic_record
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import decode, encode
@@ -31,9 +32,9 @@ class SnapshotServer:
         self._manager = manager
         self._send = send
         self._snapshots: dict[tuple[Digests, Digests], bytes] = {}  # by our digests and the receiver's
-        self._encoding: dict[tuple[Digests, Digests], dict[bytes, int]] = {}  # offsets that receivers wait for
+        self._encoding: dict[tuple[Digests, Digests], dict[NodeIdentity, int]] = {}  # offsets that receivers wait for
 
-    def handle_request(self, source: bytes, request: ConfigRequest) -> None:
+    def handle_request(self, source: NodeIdentity, request: ConfigRequest) -> None:
         """Send a peer the next chunks of the configuration snapshot, encoding it first if necessary."""
         shared, has_key = self._manager.shared, self._manager.has_key
         key = (shared.digests, request.digests)
@@ -59,7 +60,7 @@ class SnapshotServer:
             self._encoding[key] = {source: request.offset}
             self._manager.runtime.background(work).then(done)
 
-    def _send_window(self, receiver: bytes, snapshot: bytes, offset: int) -> None:
+    def _send_window(self, receiver: NodeIdentity, snapshot: bytes, offset: int) -> None:
         checksum, size = crc32(snapshot), len(snapshot)
         start = offset if offset < size else 0
         for at in range(start, min(size, start + WINDOW_BYTES), CHUNK_BYTES):
@@ -68,7 +69,7 @@ class SnapshotServer:
 
 @dataclass(slots=True)
 class _Download:
-    source: bytes
+    source: NodeIdentity
     digests: Digests
     number: int = 0  # of the open request; chunks do not carry it
     checksum: int | None = None
@@ -91,7 +92,7 @@ class SnapshotClient:
         """Whether a download or merge of a peer's configuration is in progress."""
         return self._download is not None or self._manager.is_busy
 
-    def fetch(self, source: bytes, on_merged: Callable[[], None], now: float) -> None:
+    def fetch(self, source: NodeIdentity, on_merged: Callable[[], None], now: float) -> None:
         """Start a download of a peer's shared configuration."""
         download = self._download = _Download(source, self._manager.shared.digests)
 
@@ -106,7 +107,7 @@ class SnapshotClient:
 
         self._requests.fetch(source, request, lambda chunk, *_: self._accept(download, chunk), now).then(finish)
 
-    def handle_chunk(self, source: bytes, chunk: ConfigChunk, now: float) -> None:
+    def handle_chunk(self, source: NodeIdentity, chunk: ConfigChunk, now: float) -> None:
         """Store a chunk of a peer's configuration snapshot; request more, or merge the snapshot once complete."""
         if self._download is not None and chunk.size <= MAX_SNAPSHOT_BYTES:
             self._requests.handle_reply(source, self._download.number, chunk, now)

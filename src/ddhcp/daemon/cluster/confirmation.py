@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...core.views import PeerView
+from ...primitives.identifiers import NodeIdentity
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
 from .config_sync import ConfigSync
@@ -37,8 +38,8 @@ class PeerResult:
 
 @dataclass(slots=True)
 class _Round:
-    results: dict[bytes, PeerResult]
-    waiting: deque[bytes]
+    results: dict[NodeIdentity, PeerResult]
+    waiting: deque[NodeIdentity]
     ends_at: float
     accepted: set[Digests]  # this node's states since the edit: each of them includes it
     done: Deferred[list[PeerResult]] = field(default_factory=Deferred)
@@ -57,7 +58,7 @@ class Confirmations:
         """Start polling ``peers`` for whether they have activated the current shared configuration."""
         results = {peer.address: PeerResult(peer) for peer in peers}
         keys = self._manager.runtime.node.config.keys
-        waiting: deque[bytes] = deque()
+        waiting: deque[NodeIdentity] = deque()
         for address, result in results.items():
             peer = result.peer
             if peer.state == "up" and not peer.reads_memos:
@@ -74,7 +75,7 @@ class Confirmations:
         self.run(now)
         return started.done
 
-    def handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
+    def handle_summary(self, source: NodeIdentity, summary: ConfigSummary, now: float) -> None:
         """Record the state of a peer's shared configuration."""
         for each in self._rounds:
             if source not in each.waiting:

@@ -9,6 +9,7 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...store.history import HistoryQuery
 from ..host_names import HostNames
 from ..runtime.deferred import Deferred, settled
@@ -88,7 +89,7 @@ class ClusterDispatcher:
         is_ignored = isinstance(message, m.ReservationsDigest) and message.is_fallback
         return self._bucket.take(now, 0 if is_reply or is_ignored else _COSTS.get(type(message), 0))
 
-    def _dispatch(self, source: bytes, message: m.Message, now: float) -> None:
+    def _dispatch(self, source: NodeIdentity, message: m.Message, now: float) -> None:
         match message:
             case m.ClientsRequest():
                 self._send(source, self._responder.page(message, now))
@@ -134,25 +135,27 @@ class ClusterDispatcher:
 
     # --- one lease ------------------------------------------------------------------------------
 
-    def find_lease(self, address: int, now: float) -> Deferred[tuple[bytes, m.Client] | None]:
+    def find_lease(self, address: int, now: float) -> Deferred[tuple[NodeIdentity, m.Client] | None]:
         """Find the active lease of an address, and the peer that holds it (empty for this node).
 
         If the owner does not reply, this node's replica stands in.
         """
         if self._node.inspect.lease(address) is not None:
             client = self._responder.active(address, now)
-            return settled((b"", client) if client else None)
+            return settled((NO_PEER, client) if client else None)
         peers = self.reachable(now)
         if len(peers) > SMALL_SWARM:
             peers = self._remote_owner(address, now)
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
-        def choose(found: tuple[dict[bytes, m.LeaseReply], set[bytes]]) -> tuple[bytes, m.Client] | None:
+        def choose(
+            found: tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]],
+        ) -> tuple[NodeIdentity, m.Client] | None:
             replies, _ = found
             is_owner_silent = replies.keys().isdisjoint(self._remote_owner(address, now))
             replica = self._responder.replica(address, now) if is_owner_silent else None
             holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients)
-            return next(holders, (b"", replica) if replica else None)
+            return next(holders, (NO_PEER, replica) if replica else None)
 
         return poll.map(choose)
 
@@ -168,7 +171,7 @@ class ClusterDispatcher:
             return settled(replica.mac != mac)
         return self._is_gone(owner, address, mac, now)
 
-    def _is_gone(self, peers: list[bytes], address: int, mac: bytes, now: float) -> Deferred[bool]:
+    def _is_gone(self, peers: list[NodeIdentity], address: int, mac: bytes, now: float) -> Deferred[bool]:
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def is_over(reply: m.LeaseReply) -> bool:
@@ -176,24 +179,24 @@ class ClusterDispatcher:
 
         return poll.map(lambda found: not found[1] and all(map(is_over, found[0].values())))
 
-    def _remote_owner(self, address: int, now: float) -> list[bytes]:
+    def _remote_owner(self, address: int, now: float) -> list[NodeIdentity]:
         pool, inspect = self._node.subnets.pool, self._node.inspect
         block = inspect.block(pool.index_of(address), now) if address in pool else None
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
 
-    def release_lease(self, holder: bytes, client: m.Client, now: float) -> Deferred[bool]:
+    def release_lease(self, holder: NodeIdentity, client: m.Client, now: float) -> Deferred[bool]:
         """Release a client's lease on the node ``holder`` (empty: this node). The result is whether it confirmed."""
         if not holder:
             self._feed(e.EndLease(client.address))
             return settled(True)
         sent = 0
 
-        def request(peer: bytes, number: int) -> None:
+        def request(peer: NodeIdentity, number: int) -> None:
             nonlocal sent
             sent += 1
             self._send(peer, m.LeaseRequest(number, client.address, client.mac))
 
-        def confirm(found: tuple[dict[bytes, m.LeaseReply], set[bytes]]) -> Deferred[bool]:
+        def confirm(found: tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]]) -> Deferred[bool]:
             reply = found[0].get(holder)
             if reply is None or reply.clients or sent == 1:
                 return settled(reply is not None and bool(reply.clients))
@@ -226,10 +229,10 @@ class ClusterDispatcher:
 
     # --- peers ----------------------------------------------------------------------------------
 
-    def _send(self, address: bytes, message: m.Message) -> None:
+    def _send(self, address: NodeIdentity, message: m.Message) -> None:
         self._feed(e.SendMemo(m.write(message), address))
 
-    def reachable(self, now: float) -> list[bytes]:
+    def reachable(self, now: float) -> list[NodeIdentity]:
         """Return the peers that are up and read management messages."""
         return [peer.address for peer in self._node.inspect.peers(now) if peer.reads_memos and peer.state == "up"]
 

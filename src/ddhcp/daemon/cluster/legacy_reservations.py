@@ -11,6 +11,7 @@ from zlib import crc32
 from ...core import dotted
 from ...core.effects import ForgetHost
 from ...core.records import StoredHost
+from ...primitives.identifiers import NodeIdentity
 from ...settings.addresses import read_mac
 from ...swarm import MAX_NAME_BYTES
 from ..shared_config.entries import RESERVATION, try_parse
@@ -69,18 +70,18 @@ class LegacyReservations:
         self._manager = manager
         self._send = send
         self._rng = rng
-        self.peers: set[bytes] = set()
+        self.peers: set[NodeIdentity] = set()
         self._received: list[StoredHost] = []
         self._is_merging = False
         self._index(EMPTY)
 
-    def compare(self, peer: bytes) -> None:
+    def compare(self, peer: NodeIdentity) -> None:
         """Ask a peer for its reservation digests and differing reservations. Newer nodes ignore this."""
         if peer in self.peers:  # indexing a long list is not worth it for a peer that is probably newer
             self._update()
         self._send(peer, ReservationsDigest(self._digests, wants_reply=True, is_fallback=True))
 
-    def handle(self, source: bytes, message: ReservationsDigest | ReservationsUpdate) -> None:
+    def handle(self, source: NodeIdentity, message: ReservationsDigest | ReservationsUpdate) -> None:
         """Merge received reservations, or send those that the peer's digests lack."""
         if isinstance(message, ReservationsUpdate):
             self._received += message.hosts[: MAX_BUFFERED - len(self._received)]

@@ -13,6 +13,7 @@ from dataclasses import astuple, dataclass
 from typing import Any, Final
 
 from ...core.records import StoredHost
+from ...primitives.identifiers import NodeIdentity
 from ...store.history import LATEST, HistoryQuery, HistoryRow
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
@@ -74,7 +75,7 @@ class Client:
     left_s: int  # until expiry; negative afterwards
     since_s: int  # since the client arrived at its current node, or UNKNOWN_S
     heard_s: int  # since its last renewal, or UNKNOWN_S
-    at: bytes  # the node that the client is attached to; empty for the sender
+    at: NodeIdentity  # the node that the client is attached to; empty for the sender
     client_id: bytes
     name: bytes
 
@@ -197,7 +198,7 @@ class ReservationsUpdate:
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
 HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
 Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryMessage | ConfigMessage
-Send = Callable[[bytes, Message], None]  # to a peer's address
+Send = Callable[[NodeIdentity, Message], None]
 
 
 def client_size(client: Client) -> int:
@@ -225,7 +226,9 @@ def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
             position += size
         if position > len(data) or state >= len(STATES) or sizes[0] not in (0, _NODE_SIZE):
             raise ValueError("invalid lease")
-        clients.append(Client(address, mac, STATES[state], left_s, since_s, heard_s, *texts))
+        clients.append(
+            Client(address, mac, STATES[state], left_s, since_s, heard_s, NodeIdentity(texts[0]), *texts[1:])
+        )
     return tuple(clients)
 
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Generic, TypeVar
 
+from ...primitives.identifiers import NodeIdentity
 from ..runtime.deferred import Deferred, settled
 
 REQUESTS_PER_S: Final = 160  # of one kind; replies stay below 1.5 Mbit/s, and 1,000 nodes take about 10 s
@@ -28,7 +29,7 @@ END: Final = 0  # the cursor that follows the last page, and that of the first
 _ROUNDING: Final = 0.001  # of a token
 
 R = TypeVar("R")
-Address = bytes  # of a peer
+Address = NodeIdentity  # of a peer
 
 
 class Outcome(enum.Enum):

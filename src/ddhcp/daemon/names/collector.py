@@ -15,6 +15,7 @@ from typing import Protocol, TypeVar
 
 from ...core import Node, NodeConfig
 from ...dhcp import host_label
+from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
 from .directory import Directory
 from .domains import Domains
@@ -60,7 +61,7 @@ class NameCollector:
         default_domain: str | None,
         first_use_path: Path | None,
     ) -> None:
-        self.peer_listings: deque[dict[bytes, list[NamedLease]]] = deque(maxlen=1)
+        self.peer_listings: deque[dict[NodeIdentity, list[NamedLease]]] = deque(maxlen=1)
         self.peer_rankings: deque[list[Ranking]] = deque(maxlen=MAX_QUEUED_RANKINGS)
         self.presences: deque[Presence] = deque(maxlen=MAX_QUEUED_RANKINGS)
         self.rankings: list[Ranking] = []

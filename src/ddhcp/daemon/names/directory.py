@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from ...core.policy import Reservation
 from ...dhcp import host_label
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from .leases import NamedLease
 from .table import MAX_NAMES
 
@@ -22,7 +23,7 @@ class Directory:
     def __init__(self) -> None:
         self._reserved: dict[int, NamedLease] = {}
         self._local: dict[int, NamedLease] = {}
-        self._remote: dict[int, tuple[bytes, NamedLease]] = {}  # with the peer that reported it
+        self._remote: dict[int, tuple[NodeIdentity, NamedLease]] = {}  # with the peer that reported it
         self._changed: set[int] = set()
 
     def set_reservations(self, reservations: Iterable[Reservation]) -> None:
@@ -53,12 +54,12 @@ class Directory:
             else:
                 self._local[address] = lease
 
-    def set_remote(self, listings: Mapping[bytes, Iterable[NamedLease]], now: float) -> None:
+    def set_remote(self, listings: Mapping[NodeIdentity, Iterable[NamedLease]], now: float) -> None:
         """Apply the host names polled from peers.
 
         A silent peer's leases stay until they expire or another peer reports them.
         """
-        remote: dict[int, tuple[bytes, NamedLease]] = {}
+        remote: dict[int, tuple[NodeIdentity, NamedLease]] = {}
         for peer, leases in listings.items():
             for lease in leases:
                 if lease.address not in remote or remote[lease.address][1].expires_at < lease.expires_at:
@@ -74,9 +75,9 @@ class Directory:
         changed, self._changed = self._changed, set()
         return {address: self._lease_at(address) for address in changed}
 
-    def reporter(self, address: int) -> bytes:
+    def reporter(self, address: int) -> NodeIdentity:
         """Return the peer that listed the lease of an address, or b""."""
-        return self._remote[address][0] if address in self._remote else b""
+        return self._remote[address][0] if address in self._remote else NO_PEER
 
     def _lease_at(self, address: int) -> NamedLease | None:
         remote = self._remote[address][1] if address in self._remote else None

@@ -11,6 +11,7 @@ from ...core import Node
 from ...core.effects import HeardMemo
 from ...core.events import SendMemo
 from ...dhcp import host_label
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.requests import TokenBucket
 from ..links.interfaces import interfaces_with_ipv4
 from . import messages as m
@@ -40,7 +41,7 @@ class NameExchange:
         client_interfaces: Callable[[], Sequence[str]] = tuple,
     ) -> None:
         self.leases = leases
-        self.on_message: Callable[[bytes, Report], None] = lambda source, message: None
+        self.on_message: Callable[[NodeIdentity, Report], None] = lambda source, message: None
         self.dns_addresses: Sequence[IPv4Address | IPv6Address] = ()
         self.presence = PresenceChecks(lambda macs: probe_clients(client_interfaces(), macs))
         self._node = node
@@ -48,11 +49,11 @@ class NameExchange:
         self._shares_leases = shares_leases
         self._client_interfaces = client_interfaces
         self._replies = TokenBucket(REPLIES_PER_S, REPLIES_PER_S)
-        self._peers_up: set[bytes] = set()
+        self._peers_up: set[NodeIdentity] = set()
         self._peers_read_at = -math.inf
-        self._askers: dict[int, set[bytes]] = {}  # of forwarded presence queries, by address
+        self._askers: dict[int, set[NodeIdentity]] = {}  # of forwarded presence queries, by address
 
-    def send(self, peer: bytes, message: m.Message, now: float) -> None:
+    def send(self, peer: NodeIdentity, message: m.Message, now: float) -> None:
         """Send a host name message to a peer. A node that does not share its clients sends none that identifies one."""
         if self._shares_leases() or not isinstance(message, list | m.PresenceQuery | m.Presence):
             self._feed(SendMemo(m.encode(message, now), peer))
@@ -90,7 +91,7 @@ class NameExchange:
         label = host_label(self._node.config.name.encode()) or _UNNAMED
         return m.ServerName(label, tuple(dict.fromkeys(addresses))[: m.MAX_SERVER_ADDRESSES])
 
-    def ask_presence(self, query: m.PresenceQuery, reporter: bytes, now: float) -> None:
+    def ask_presence(self, query: m.PresenceQuery, reporter: NodeIdentity, now: float) -> None:
         """Find out whether a client is present; a result, if there is one yet, goes to ``on_message``.
 
         ``reporter``: the peer that listed the lease, or b"".
@@ -100,10 +101,10 @@ class NameExchange:
         if judge in self._up(now):
             self.send(judge, m.PresenceQuery(query.address, query.mac, query.since, not is_stored), now)
         elif (result := self.presence.check(query, now)) is not None:
-            self.on_message(b"", result)
+            self.on_message(NO_PEER, result)
 
     def _answer(
-        self, source: bytes, request: m.NamesRequest | m.ServerRequest | m.PresenceQuery, now: float
+        self, source: NodeIdentity, request: m.NamesRequest | m.ServerRequest | m.PresenceQuery, now: float
     ) -> m.Message | None:
         if isinstance(request, m.ServerRequest):
             return self.server_name()
@@ -114,7 +115,7 @@ class NameExchange:
         # A peer keeps the names of a node that is silent, whereas a stale listing would revive released ones.
         return self._page(request, now) if self.leases.are_current() else None
 
-    def _presence(self, source: bytes, query: m.PresenceQuery, now: float) -> m.Presence | None:
+    def _presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
         """Probe a client, or pass the query to the node where it last renewed: others may not reach its link."""
         if not self._shares_leases() or self._node.subnets.network_at(query.address) is None:
             return None
@@ -127,7 +128,7 @@ class NameExchange:
         self.send(place, m.PresenceQuery(query.address, query.mac, query.since), now)
         return None
 
-    def _up(self, now: float) -> set[bytes]:
+    def _up(self, now: float) -> set[NodeIdentity]:
         if now >= self._peers_read_at + 1:
             self._peers_read_at = now
             self._peers_up = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "up"}

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from queue import Empty, Full, Queue
 
+from ...primitives.identifiers import NodeIdentity
 from ..cluster.requests import END, Requests
 from .leases import NamedLease
 from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Ranking
@@ -24,24 +25,24 @@ class PeerPoller:
     ``send(peer, message)`` transmits a message; replies come in through :meth:`receive`.
     """
 
-    def __init__(self, send: Callable[[bytes, Message], None]) -> None:
+    def __init__(self, send: Callable[[NodeIdentity, Message], None]) -> None:
         self._send = send
-        self._replies: Queue[tuple[bytes, NamesReply]] = Queue(_MAX_QUEUED)
+        self._replies: Queue[tuple[NodeIdentity, NamesReply]] = Queue(_MAX_QUEUED)
         self._round = 0
         self._sent = 0
-        self._backoff: dict[bytes, tuple[int, int]] = {}  # by peer: consecutive failures, next round to try
+        self._backoff: dict[NodeIdentity, tuple[int, int]] = {}  # by peer: consecutive failures, next round to try
 
     @property
     def interval_s(self) -> float:
         """The seconds to wait before polling the peers for host names again."""
         return max(MIN_INTERVAL_S, self._sent / MEMOS_PER_S)
 
-    def receive(self, source: bytes, reply: NamesReply) -> None:
+    def receive(self, source: NodeIdentity, reply: NamesReply) -> None:
         """Accept a peer's host name reply from any thread, without blocking."""
         with contextlib.suppress(Full):
             self._replies.put_nowait((source, reply))
 
-    def poll(self, peers: Sequence[bytes], rankings: list[Ranking]) -> dict[bytes, list[NamedLease]]:
+    def poll(self, peers: Sequence[NodeIdentity], rankings: list[Ranking]) -> dict[NodeIdentity, list[NamedLease]]:
         """Fetch each peer's leases with host names, and send it the winners of name conflicts (``rankings``)."""
         self._round += 1
         self._sent = 0
@@ -57,15 +58,15 @@ class PeerPoller:
                 self._send_counted(peer, rankings[start : start + RANKINGS_PER_MEMO])
         return listings
 
-    def _fetch(self, peers: list[bytes]) -> dict[bytes, list[NamedLease]]:
+    def _fetch(self, peers: list[NodeIdentity]) -> dict[NodeIdentity, list[NamedLease]]:
         """Return the leases of those peers that sent all their pages."""
-        listings: dict[bytes, list[NamedLease]] = {peer: [] for peer in peers}
+        listings: dict[NodeIdentity, list[NamedLease]] = {peer: [] for peer in peers}
         capacity = MAX_NAMES
 
-        def request(peer: bytes, number: int, cursor: int) -> None:
+        def request(peer: NodeIdentity, number: int, cursor: int) -> None:
             self._send_counted(peer, NamesRequest(number, cursor))
 
-        def accept(peer: bytes, reply: NamesReply, cursor: int, now: float) -> int | None:
+        def accept(peer: NodeIdentity, reply: NamesReply, cursor: int, now: float) -> int | None:
             nonlocal capacity
             if END < reply.cursor <= cursor:
                 return None
@@ -84,6 +85,6 @@ class PeerPoller:
                 requests.handle_reply(source, reply.number, reply, time.monotonic())
         return {peer: leases for peer, leases in listings.items() if peer not in incomplete}
 
-    def _send_counted(self, peer: bytes, message: Message) -> None:
+    def _send_counted(self, peer: NodeIdentity, message: Message) -> None:
         self._sent += 1
         self._send(peer, message)

@@ -15,6 +15,7 @@ from typing import TypeVar
 from ...console.errors import StartError
 from ...core import Node
 from ...core.pool import dotted
+from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings
 from ...system.gil import shorten_switch_interval
 from ..api.request_queue import Busy, RequestQueue
@@ -240,10 +241,10 @@ class NameService:
             raise result
         return result
 
-    def _send(self, peer: bytes, message: Message) -> None:
+    def _send(self, peer: NodeIdentity, message: Message) -> None:
         self._on_loop(lambda: self._exchange.send(peer, message, self._clock()))
 
-    def _on_message(self, source: bytes, message: Report) -> None:
+    def _on_message(self, source: NodeIdentity, message: Report) -> None:
         if isinstance(message, NamesReply):
             self._poller.receive(source, message)
         elif isinstance(message, Presence):

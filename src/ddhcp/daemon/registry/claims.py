@@ -11,6 +11,7 @@ from typing import Final
 
 from ...core.identity.peer import address_text
 from ...core.pool import Pool
+from ...primitives.identifiers import NodeIdentity
 from ..links.routed_link import mac_for
 from . import keys
 from .endpoint import EtcdError
@@ -45,8 +46,8 @@ class BlockClaims:
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
     def claim(
-        self, first: int, previous_owner: bytes, lease: int, own_leases: Container[int]
-    ) -> tuple[bytes, bytes] | None:
+        self, first: int, previous_owner: NodeIdentity, lease: int, own_leases: Container[int]
+    ) -> tuple[bytes, NodeIdentity] | None:
         """Claim an address block under the etcd ``lease`` if it is free, this node's or ``previous_owner``'s.
 
         Otherwise return its owner's id and address.
@@ -112,6 +113,6 @@ def block_size_error(node: str, theirs: str, ours: int) -> EtcdError:
     return EtcdError(f"{node} has blocks of {theirs} addresses, this node of {ours}; block-bits must be equal")
 
 
-def _owner(entry: Entry) -> tuple[bytes, bytes]:
+def _owner(entry: Entry) -> tuple[bytes, NodeIdentity]:
     address, _, mac = entry.value.partition(" ")
-    return bytes.fromhex(mac) + bytes(2), parse_address(address)
+    return bytes.fromhex(mac) + bytes(2), NodeIdentity(parse_address(address))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...core.identity.peer import address_text
 from ...core.pool import Pool
+from ...primitives.identifiers import NodeIdentity
 from . import keys
 from .claims import block_size_error
 from .endpoint import EtcdError
@@ -43,10 +44,10 @@ class NodeDirectory:
         self._current = _Listing(etcd, keys.nodes_prefix(swarm))
         self._legacy = _Listing(etcd, keys.legacy_nodes_prefix(pool))
 
-    def addresses(self) -> tuple[bytes, ...]:
+    def addresses(self) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes in etcd with our block size, as of the last :meth:`update`."""
         nodes = self._legacy.values | self._current.values
-        return tuple(parse_address(name) for name, size in nodes.items() if size == str(self._block_size))
+        return tuple(NodeIdentity(parse_address(x)) for x, size in nodes.items() if size == str(self._block_size))
 
     def update(self) -> None:
         """Read the node list from etcd.

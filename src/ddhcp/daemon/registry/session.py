@@ -11,7 +11,7 @@ from ...core.effects import AskRegistry
 from ...core.events import RegistryAnswered
 from ...core.pool import Pool
 from ...core.state.blocks import UNKNOWN_ADDRESS
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from .claims import BlockClaims
 from .directory import NodeDirectory
 from .endpoint import EtcdError
@@ -47,7 +47,7 @@ class Session:
         self._deadline = time.monotonic() + WRITE_BUDGET_S
         self._ttls = {lease: ttl_s for lease in self._ttls if (ttl_s := self._etcd.keep_alive(lease))}
         self._directory.update()
-        refused: list[tuple[BlockIndex, bytes, bytes]] = []
+        refused: list[tuple[BlockIndex, bytes, NodeIdentity]] = []
         warning = ""
         try:
             self._release(request.unwanted)
@@ -84,7 +84,7 @@ class Session:
                 self._claims.claim(first, UNKNOWN_ADDRESS, self._lease, self._ttls)
 
     def _claim(
-        self, wanted: Iterable[tuple[BlockIndex, bytes]], refused: list[tuple[BlockIndex, bytes, bytes]]
+        self, wanted: Iterable[tuple[BlockIndex, NodeIdentity]], refused: list[tuple[BlockIndex, bytes, NodeIdentity]]
     ) -> None:
         for index, previous_owner in self._until_deadline(wanted):
             if owner := self._claims.claim(self._pool.first_address(index), previous_owner, self._lease, self._ttls):

@@ -17,6 +17,7 @@ from typing import Final
 
 from ....dhcp import constants as c
 from ....primitives.digests import blake2b
+from ....primitives.identifiers import NodeIdentity
 from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
@@ -77,8 +78,8 @@ class LoadBalancer(Component):
         super().__init__(state)
         self._address_space = address_space
         self._policies = policies
-        self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
-        self._relay_paths: dict[tuple[int, bytes], _Misses] = {}  # by giaddr and partner, oldest first
+        self._known: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
+        self._relay_paths: dict[tuple[int, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
         self._reserved: set[int] = set()
 

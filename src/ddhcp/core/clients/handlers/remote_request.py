@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ....primitives.identifiers import NodeIdentity
 from ...ownership.ownership import Ownership
 from ...roaming.request_forwarding import Forwarding
 from ...state.blocks import BlockState
@@ -35,7 +36,7 @@ class RemoteRequests(Component):
         self._replies = replies
         self._wishes = wishes
 
-    def forward(self, exchange: Exchange, address: int, owner: bytes, now: float) -> None:
+    def forward(self, exchange: Exchange, address: int, owner: NodeIdentity, now: float) -> None:
         """Ask the peer ``owner`` whether the client may have ``address``."""
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
