@@ -162,8 +162,8 @@ class RecordMerger(Component):
         """Update a lease's expiry from a replica at which it is active."""
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
-        # A client releases while the sender is off; the sender returns with the lease, of which it knows no grant.
-        if lease.released_at is not None and (granted_at <= lease.released_at or not record.flags & wire.IS_CONFIRMED):
+        # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
+        if lease.released_at is not None and (granted_at <= lease.released_at or not record.flags & wire.IS_OWN_GRANT):
             return
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
