@@ -26,7 +26,9 @@ def check_health(observer: Observer, availability: Availability) -> None:
 def _misreport(view: RedundancyView, number: int, availability: Availability) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
-    reported = [host.number for host in availability.hosts if host.identity in shown_up]
+    # A clone that has not started has the identity of its original.
+    by_identity = {host.identity: host.number for host in sorted(availability.hosts, key=lambda host: host.is_up)}
+    reported = sorted(by_identity[identity] for identity in shown_up if identity in by_identity)
     connected = sorted(peer for server, peer in availability.connected_since if server == number)
     if reported != connected:
         return f"reports the peers {reported} as up, but can replicate to {connected}"
