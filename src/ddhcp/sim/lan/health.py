@@ -26,8 +26,9 @@ def check_health(observer: Observer, availability: Availability) -> None:
 def _misreport(view: RedundancyView, number: int, availability: Availability) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
-    # A clone that has not started has the identity of its original.
-    by_identity = {host.identity: host.number for host in sorted(availability.hosts, key=lambda host: host.is_up)}
+    # A clone has the identity of its original until it has worked for a moment.
+    working_last = sorted(availability.hosts, key=lambda host: host.number in availability.working_since)
+    by_identity = {host.identity: host.number for host in working_last}
     reported = sorted(by_identity[identity] for identity in shown_up if identity in by_identity)
     connected = sorted(peer for server, peer in availability.connected_since if server == number)
     if reported != connected:
