@@ -63,6 +63,10 @@ class DataLoss(Component):
         """Return whether a loss or rollback of the lease store was detected a moment ago."""
         return now < self._detected_at + RELEARNING_S
 
+    def lost_by(self) -> float:
+        """Return the latest instant at which this node can have lost records: its start, or a detected rollback."""
+        return max(self._context.started_at, self._detected_at)
+
     def recover(self, now: float) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""
         if self.is_relearning(now):

@@ -158,8 +158,10 @@ class SyncReceiver(Component):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
-        if own.state != JOINING or is_relearning:  # this node had the block, and has lost it
+        if is_relearning:
             sets.join(replicas, SELF, now)
+        elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
+            sets.join(replicas, SELF, None if sets.was_dropped(replicas) else self._data_loss.lost_by())
         sets.resynchronise(replicas, now)
         return replicas
 
