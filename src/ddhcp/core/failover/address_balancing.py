@@ -112,7 +112,7 @@ class AddressBalancer(Component):
             heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
             free = self._leases.free_in_scope(scope)
             for peer in heirs:
-                if count := (free - free // KEPT_SHARE) // len(heirs):
+                if count := (free - math.ceil(free / KEPT_SHARE)) // len(heirs):
                     self._pass(scope, peer, count, now)
 
     def _balance(self, scope: int, partners: list[Peer], now: float) -> None:
@@ -130,6 +130,9 @@ class AddressBalancer(Component):
             count = min((ours - theirs) // 2, PLENTY - theirs)
             if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(scope)):
                 continue
+            if now < peer.transferred_at + RETRY_S:  # it may be handing over before it stops
+                self._retry_later(scope, now)
+                continue
             lacking = count - leases.free_in_scope(scope)
             passed = self._pass(scope, peer, count, now)
             if lacking > 0 and not any(scope in leases.plan.scopes_in(index) for index in self._table.claiming):
@@ -138,7 +141,10 @@ class AddressBalancer(Component):
             if passed == count or (passed and self._is_ready(peer, now)):
                 self._balanced[scope, peer.address] = total
             if passed < count:
-                self._retry[scope], self._retry_at = None, min(self._retry_at, now + RETRY_S)
+                self._retry_later(scope, now)
+
+    def _retry_later(self, scope: int, now: float) -> None:
+        self._retry[scope], self._retry_at = None, min(self._retry_at, now + RETRY_S)
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
         return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))

@@ -55,6 +55,7 @@ class Peer:
     ``has_resigned``: it is down because it stopped in order, until another incarnation of it is heard.
     ``protected_until``: before this its free addresses are not taken, as it may have granted leases while resigned.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
+    ``transferred_at``: when it last passed free addresses to this node.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
     ``home``: its home prefix, if that differs from this node's.
@@ -97,6 +98,7 @@ class Peer:
     has_resigned: bool = False
     protected_until: float = -math.inf
     silent_since: float = math.inf
+    transferred_at: float = -math.inf
     sequence: int = 0
     is_unconfirmed: bool = False
     queued_at: float = -math.inf

@@ -78,6 +78,11 @@ class Peers:
         """Record whether a peer, at the end of a comparison, was itself back from an absence."""
         peer.is_unconfirmed = is_unconfirmed
 
+    def note_transfer(self, node: bytes, now: float) -> None:
+        """Record that a partner has passed a free address to this node."""
+        if node in self.partners:
+            self.partners[node].transferred_at = now
+
     def note_sequence(self, peer: Peer, sequence: int) -> None:
         """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""
         peer.sequence = max(peer.sequence, sequence)
