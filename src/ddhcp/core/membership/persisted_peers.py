@@ -19,8 +19,8 @@ from .failure_detection import FailureDetector
 from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
 WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
-SILENCE_STEPS = 10  # writes of a partner's silence until it is declared down; a crash loses one step
-MAX_SILENCE_STEP_S = 600.0
+SILENCE_STEPS = 50  # writes of a partner's silence until it is declared down; a crash loses one step
+MAX_SILENCE_STEP_S = 60.0
 MAX_ROWS = 1024  # further peers are not persisted
 
 
@@ -33,6 +33,7 @@ class PersistedPeers(Component):
         self._silence_saved_at = -math.inf
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # the stored values that must be current
+        self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
         self._new: dict[NodeIdentity, None] = {}
         self._save_new_at = math.inf
         self._saved_at = -math.inf
@@ -96,10 +97,11 @@ class PersistedPeers(Component):
         )  # fmt: skip
 
     def save_silences(self, now: float) -> None:
-        """Persist for how long the missing partners have been silent, so that a restart does not reset their timer."""
+        """Persist the partners' silence and commit sequence, so that a restart hides neither a death nor a rollback."""
         self._silence_saved_at = now
+        stored, self._sequences = self._sequences, {x.address: x.sequence for x in self._peers.partners.values()}
         for peer in self._peers.partners.values():
-            if peer.has_failed and not peer.is_down:
+            if (peer.has_failed and not peer.is_down) or stored.get(peer.address, 0) != peer.sequence:
                 self._write(peer, self._known_until(peer), now)
 
     @property
