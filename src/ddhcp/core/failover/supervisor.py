@@ -17,6 +17,7 @@ from ..replication.lease_sync import Channels
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, BlockSettled
+from ..state.lease import SELF
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .address_balancing import AddressBalancer
@@ -74,8 +75,10 @@ class Supervisor(Component):
         """Stop waiting for leases that lost members or other claimants may have granted, at the operator's word."""
         sets = self._replica_sets
         for replicas in sets.all():
-            for node in list(replicas.members):
+            # A running member waits for itself, and would not use the addresses that this node passed to it.
+            for node in [x for x in replicas.members if x == SELF or not replicas.has_live(x)]:
                 sets.clear(replicas, node)
+            sets.to_send[replicas.index] = None
             sets.cover(replicas)
             sets.unfence(replicas)
             self._own_blocks.lift(replicas.index, now)

@@ -98,7 +98,7 @@ class Encoder(Component):
         block = self._table.get(replicas.index) if update.answers else None
         if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
             section.flags |= wire.CONFIRMS_CLAIM
-        if update.answers and replicas.members[SELF].is_cleared:
+        if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
         if replicas.is_fenced or self._context.absence.is_unconfirmed:
             section.flags |= wire.IS_FENCED

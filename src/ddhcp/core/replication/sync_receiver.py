@@ -205,6 +205,10 @@ class SyncReceiver(Component):
                 self._on_compared(replicas, peer, section.flags)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
+        member = replicas.members[peer.address]
+        is_awaited = member.lost_at is not None and not member.is_cleared and peer.address not in replicas.uncompared
+        if is_awaited and section.flags & wire.HAS_OWN_GRANTS:  # the wait ends with the answer
+            self._replica_sets.compare(replicas)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
 
