@@ -43,6 +43,7 @@ class Peer:
     ``refresh_s``, ``expected_s``: its mean and maximum refresh intervals, 0 if unknown.
     ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
     ``awaited_until``: until when it is assumed active because the store lists it.
+    ``awaited_since``: this node's start, if the store lists it as a partner or routed peer; it counts as heard then.
     ``has_share``: it is on the hash ring. ``is_up``: peer-up has been logged.
     ``queued_at``: its last message when it entered the eviction queue.
 
@@ -73,6 +74,7 @@ class Peer:
     hello_at: float = -math.inf
     claimed_until: float = -math.inf
     awaited_until: float = -math.inf
+    awaited_since: float = -math.inf
     has_left: bool = False
     stopped_at: float = -math.inf
     expected_s: float = 0.0

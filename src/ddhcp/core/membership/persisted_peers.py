@@ -74,8 +74,9 @@ class PersistedPeers(Component):
         self._peers.set_partner(peer, row.partner_address)
         if row.is_down:
             peer.gone_at, peer.is_unreachable = row.known_until, bool(row.partner_address)
-        elif row.partner_address:
-            peer.awaited_until = now + self._silence_s
+        elif row.partner_address or (row.locator and self._context.transport.is_routed(row.locator)):
+            # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.
+            peer.awaited_until, peer.awaited_since = now + self._silence_s, now
         self._states[row.address] = self._state_of(peer)
 
     def changed(self, peer: Peer, now: float) -> None:

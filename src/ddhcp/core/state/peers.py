@@ -182,7 +182,7 @@ class Peers:
     def _ring_expiry(self, peer: Peer) -> float:
         """Return when a peer leaves the hash ring if it stays silent."""
         known_s = max(KNOWN_FOR_S, self._silence_s())
-        return max(peer.claimed_until, peer.awaited_until, peer.heard_at + known_s)
+        return max(peer.claimed_until, peer.awaited_until, max(peer.heard_at, peer.awaited_since) + known_s)
 
     def expire_ring_members(self, now: float) -> bool:
         """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
@@ -306,7 +306,7 @@ class Peers:
         clean shutdown only its announced claims count.
         """
         if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
-            return min(peer.awaited_until, peer.gone_at)
+            return min(max(peer.awaited_until, peer.awaited_since + claim_lifetime_s), peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
         silent_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
         return min(max(peer.claimed_until, silent_until), peer.gone_at)
