@@ -50,6 +50,31 @@ class VirtualLan(VirtualSwarm):
         self.stopped.add(number)
         self.run_for(self.nodes[0].config.heartbeat_s + 10)
 
+    def stop(self, number):
+        """Stop a server in order."""
+        self.feed(number, e.Stop())
+        self.run_for(5)
+        assert number in self.stopped
+
+    def start(self, *numbers):
+        """Start servers from their disks, and give them time to meet."""
+        for number in numbers:
+            self.restart(number)
+        self.run_for(15)
+
+    def declare_down(self, number, at):
+        """Run ``peer-down`` on one server."""
+        self.feed(at, e.DeclarePeerDown(self.nodes[number].snapshot(self.now)[0].node.address))
+        self.run_for(3)
+
+    def phases(self, number):
+        """Return the states in which a server sees its partners."""
+        return sorted(peer.phase for peer in self.nodes[number].inspect.redundancy(self.now).peers)
+
+    def logged(self, event):
+        """Return the servers that have logged an event."""
+        return {number for number, log in self.logs if log.event == event}
+
     def exchange(self, kind, client, at=None, *, ciaddr=0, options=()):
         """Send a message to one server or all, and return the first reply within three seconds."""
         encoded = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {code: value.to_bytes(4, "big") for code, value in options}
@@ -90,6 +115,15 @@ class VirtualLan(VirtualSwarm):
     def renew(self, clients, at=None):
         """Renew the clients' leases; returns the set of the seconds granted, with 0 for a failure."""
         return {self._request(client, at, ciaddr=self.held[client]) for client in clients}
+
+    def reboot(self, clients, at=None):
+        """Ask for the clients' addresses as after a reboot; returns the set of the seconds granted."""
+        return {self._request(client, at, options=[(50, self.held[client])]) for client in clients}
+
+    def give_back(self, client, at):
+        """Release a client's lease."""
+        self.exchange(c.RELEASE, client, at, ciaddr=self.held[client], options=[(54, FIRST_SERVER + at)])
+        self.release(self.held[client])
 
     def keep_renewing(self, clients, seconds, at=None):
         """Renew at half the lease time for so long; returns the set of the seconds granted."""

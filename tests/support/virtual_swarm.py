@@ -67,6 +67,10 @@ class VirtualSwarm:
         """Return a node's client link; in a mesh all have the same address."""
         return e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")
 
+    def server_mac(self, number: int) -> bytes:
+        """Return a node's MAC on the server link."""
+        return b"\x02\0\0\0\x01" + bytes((number,))
+
     def add(self, node: Node) -> None:
         """Connect another node, with an empty disk, without starting it."""
         self.nodes.append(node)
@@ -77,7 +81,7 @@ class VirtualSwarm:
         self.feed(number, e.ClientLinkUp(self.client_link(number)))
         self.feed(number, self.disks[number].start_event())
         if has_carrier:
-            self.feed(number, e.ServerLinkUp(b"\x02\0\0\0\x01" + bytes((number,)), self.addresses[number]))
+            self.feed(number, e.ServerLinkUp(self.server_mac(number), self.addresses[number]))
 
     def restart(self, number: int, disk: Disk | None = None, *, has_carrier: bool = True) -> None:
         """Start a node again as after a crash, from its own disk or another."""

@@ -1,0 +1,430 @@
+"""The sequels of an outage: no wait outlives its reason, and no server takes silence for knowledge."""
+
+from __future__ import annotations
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from ddhcp.core.config import DEFAULT_LEAD_TIME_S, NEVER
+from ddhcp.sim.disk import Disk
+from support.virtual_lan import VirtualLan
+
+POOL = Pool(0x0A000080, 26, 16)
+SIZE = 62
+LEAD_S = DEFAULT_LEAD_TIME_S
+LONG_S = 12 * 3600
+AUTO = None
+
+# Each server, lease time and mode is paired with each value of the other two.
+SETUPS = [(0, 300, AUTO), (1, LONG_S, AUTO), (1, 300, NEVER), (0, LONG_S, NEVER)]
+every_setup = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS)
+auto_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[:2])
+never_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[2:])
+
+
+@pytest.fixture
+def lan(lease_s, mode, request):
+    """Return a pair, or three servers if the test's name says so. No test may end with a duplicate."""
+    servers = 3 if "three" in request.node.name else 2
+    heartbeat_s = 15 if lease_s < LONG_S else 120
+    made = VirtualLan(servers, pool=POOL, lease_time_s=lease_s, peer_down_after_s=mode, heartbeat_s=heartbeat_s)
+    yield made
+    assert not made.duplicates
+
+
+def notice(lan):
+    lan.run_for(lan.nodes[0].config.heartbeat_s + 15)
+
+
+def waits(lan, number):
+    view = lan.nodes[number].inspect.redundancy(lan.now)
+    return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
+
+
+def fills_the_range(lan, running):
+    """Return whether new clients get all addresses that the running leases leave."""
+    return len(lan.arrive(SIZE)) == SIZE - running
+
+
+def take_over(lan, dead, survivor):
+    """Kill a server, declare it down, and wait until the survivor has its free addresses."""
+    lan.kill(dead)
+    lan.declare_down(dead, at=survivor)
+    lan.run_for(LEAD_S + 30)
+
+
+# --- a stop in order --------------------------------------------------------------------------------
+
+
+@every_setup
+def test_beside_a_stopped_partner_a_server_serves_as_a_single_one(lan, a, lease_s, mode):
+    staying = lan.arrive(10)
+    lan.stop(a)
+    assert lan.phases(1 - a) == ["stopped"]
+    kept = 0 if mode is AUTO else SIZE // 8
+    for _ in range(3):
+        visitors = lan.arrive(SIZE - 10 - kept)
+        assert len(visitors) == SIZE - 10 - kept
+        assert {lan.granted[client] for client in visitors[:20]} == {lease_s}  # the last get a short first lease
+        assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
+    lan.start(a)
+    assert (lan.phases(0), lan.phases(1), waits(lan, a)) == (["normal"], ["normal"], 0)
+    assert lan.renew(staying, at=a) == {lease_s}
+    assert lan.arrive(1, at=a)
+
+
+@every_setup
+@pytest.mark.parametrize("is_first", [True, False])
+def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, mode, is_first):
+    staying = lan.arrive(10)
+    lan.stop(a)
+    lan.stop(1 - a)
+    lan.run_for(20)
+    alone = a if is_first else 1 - a
+    lan.start(alone)
+    assert 0 not in lan.renew(staying)
+    if is_first and mode is AUTO:
+        lan.run_for(100)
+    assert lan.arrive(1)
+    if is_first and mode == NEVER:
+        lan.declare_down(1 - a, at=a)
+    assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
+    lan.start(1 - alone)
+    assert fills_the_range(lan, 10)
+
+
+@every_setup
+def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s, mode):
+    early = lan.arrive(6)
+    lan.stop(a)
+    later = lan.arrive(40)
+    assert lan.renew(early + later) == {lease_s}
+    lan.stopped.add(1 - a)
+    lan.start(a)
+    assert 0 not in lan.renew(early)
+    if mode == NEVER:
+        lan.declare_down(1 - a, at=a)
+    assert 0 not in lan.renew(later)
+    lan.run_for(100)
+    assert lan.arrive(1)
+    lan.start(1 - a)
+    assert lan.renew(early + later, at=1 - a) == {lease_s}
+
+
+@never_setups
+def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(lan, a, lease_s):
+    old = lan.arrive(10)
+    lan.stop(a)
+    lan.partition()
+    lan.start(a)
+    for _ in range(4):
+        lan.renew(old, at=a)
+        lan.arrive(SIZE, at=a)
+        lan.arrive(SIZE, at=1 - a)
+        lan.run_for(0.4 * lease_s)
+
+
+@every_setup
+def test_one_of_three_stops_and_then_another(lan, a, lease_s, mode):
+    staying = lan.arrive(9)
+    lan.stop(a)
+    lan.stop(2)
+    assert lan.phases(1 - a) == ["stopped", "stopped"]
+    wanted = SIZE - 9 - (0 if mode is AUTO else SIZE // 8)
+    for _ in range(2):
+        assert len(lan.arrive(wanted)) == wanted
+        assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
+    lan.start(a, 2)
+    assert [lan.phases(number) for number in range(3)] == [["normal", "normal"]] * 3
+    assert fills_the_range(lan, 9)
+
+
+# --- a long absence ---------------------------------------------------------------------------------
+
+
+@every_setup
+def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, lease_s, mode):
+    early = {lan.held[client] for client in lan.arrive(4)}
+    take_over(lan, a, 1 - a)
+    later = lan.arrive(50)
+    lan.run_for(15)
+    assert (len(later), lan.renew(later)) == (50, {lease_s})
+    lan.stopped.add(1 - a)
+    lan.start(a)
+    assert lan.phases(a) == ["unconfirmed"]
+    assert not lan.arrive(1)
+    rebooted = lan.reboot([client for client in later[::5] if lan.held[client] not in early])
+    assert mode == NEVER or 0 not in rebooted
+    lan.start(1 - a)
+    assert lan.reboot(later) == {lease_s}
+    assert lan.arrive(1)
+    assert (lan.phases(0), lan.phases(1)) == (["normal"], ["normal"])
+
+
+@every_setup
+def test_a_server_that_returns_alone_renews_at_once_and_allocates_within_two_minutes(lan, a, lease_s):
+    staying = lan.arrive(6)
+    lan.stopped.update((0, 1))
+    lan.run_for(LEAD_S + 100)
+    lan.restart(a)
+    started_at = lan.now
+    lan.run_for(2)
+    assert 0 not in lan.reboot(staying)
+    lan.run_until(started_at + 90)
+    assert not lan.arrive(1)
+    lan.run_until(started_at + 115)
+    assert len(lan.arrive(5)) == 5
+
+
+@every_setup
+def test_a_power_cut_of_both_costs_no_wait_once_both_are_back(lan, a, lease_s):
+    staying = lan.arrive(6)
+    lan.stopped.update((0, 1))
+    lan.run_for(LEAD_S + 100)
+    lan.start(a)
+    lan.start(1 - a)
+    assert lan.reboot(staying) == {lease_s}
+    assert fills_the_range(lan, 6)
+
+
+@every_setup
+def test_a_restart_does_not_end_the_wait_for_the_partner(lan, a):
+    take_over(lan, a, 1 - a)
+    lan.arrive(50)
+    lan.stopped.add(1 - a)
+    lan.start(a)
+    lan.stop(a)
+    lan.start(a)
+    assert not lan.arrive(1)
+
+
+@every_setup
+def test_two_stale_servers_of_three_wait_for_the_one_that_carried_on(lan, a):
+    lan.arrive(3)
+    lan.kill(2)
+    lan.declare_down(2, at=1 - a)
+    take_over(lan, a, 1 - a)
+    lan.feed(1 - a, e.EndWaits())
+    later = lan.arrive(50)
+    assert len(later) == 50
+    lan.stopped.add(1 - a)
+    lan.start(a, 2)
+    assert not lan.arrive(1)
+    lan.start(1 - a)
+    assert 0 not in lan.renew(later)
+    assert lan.arrive(1)
+
+
+# --- a full disk ------------------------------------------------------------------------------------
+
+
+@every_setup
+def test_a_server_that_cannot_commit_is_no_worse_than_a_dead_one(lan, a, lease_s, mode):
+    staying = lan.arrive(6)
+    lan.feed(a, e.StoreHealth(False))
+    assert len(lan.arrive(20)) == 20
+    notice(lan)
+    assert lan.phases(1 - a) == ["interrupted"]
+    if mode == NEVER:
+        lan.declare_down(a, at=1 - a)
+    assert lan.keep_renewing(staying, 3.5 * lease_s + 200) == {lease_s}
+    assert lan.phases(1 - a) == ["partner-down"]
+    assert fills_the_range(lan, 6)
+    lan.feed(a, e.StoreHealth(True))
+    lan.run_for(15)
+    assert (lan.phases(0), lan.phases(1)) == (["normal"], ["normal"])
+    assert lan.renew(staying, at=a) == {lease_s}
+
+
+@every_setup
+def test_a_server_that_cannot_commit_renews_when_its_partner_dies(lan, a):
+    staying = lan.arrive(6)
+    lan.renew(staying)
+    lan.feed(a, e.StoreHealth(False))
+    notice(lan)
+    lan.stopped.add(1 - a)
+    lan.run_for(4 * lan.nodes[a].config.heartbeat_s)
+    assert 0 not in lan.renew(staying)
+
+
+@every_setup
+def test_both_disks_fill_and_leases_are_still_renewed(lan, a):
+    staying = lan.arrive(6)
+    lan.renew(staying)
+    for number in (a, 1 - a):
+        lan.feed(number, e.StoreHealth(False))
+    lan.run_for(4 * lan.nodes[a].config.heartbeat_s)
+    assert 0 not in lan.renew(staying)
+    for number in (a, 1 - a):
+        lan.feed(number, e.StoreHealth(True))
+    lan.run_for(15)
+    assert fills_the_range(lan, 6)
+
+
+# --- partitions -------------------------------------------------------------------------------------
+
+
+@every_setup
+def test_the_repair_of_a_long_partition_causes_no_wait(lan, a, lease_s):
+    staying = lan.arrive(10)
+    lan.partition()
+    assert lan.keep_renewing(staying, 2 * lease_s + LEAD_S + 300, at=a) == {lease_s}
+    assert len(lan.arrive(5, at=a)) == 5
+    lan.partition(False)
+    notice(lan)
+    assert (waits(lan, 0), waits(lan, 1)) == (0, 0)
+    assert fills_the_range(lan, 15)
+
+
+@every_setup
+def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan, a):
+    lan.arrive(4)
+    lan.partition(splits_lan=False)
+    unknown = lan.arrive(18, at=a)
+    assert len(unknown) == 18
+    lan.kill(a)
+    assert 0 not in lan.renew(unknown)
+    lan.arrive(SIZE)
+    lan.partition(False)
+    lan.start(a)
+    assert 0 not in lan.renew(unknown, at=a)
+
+
+@never_setups
+def test_clients_that_cross_a_partition_cause_no_duplicate(lan, a, lease_s):
+    lan.partition()
+    crossing = lan.arrive(10, at=a)
+    for client in crossing[:3]:
+        lan.renew([client], at=1 - a)
+    for _ in range(5):
+        lan.renew(crossing, at=1 - a)
+        lan.arrive(SIZE, at=a)
+        lan.arrive(SIZE, at=1 - a)
+        lan.run_for(0.45 * min(lease_s, LEAD_S))
+
+
+# --- restarts ---------------------------------------------------------------------------------------
+
+
+@auto_setups
+@pytest.mark.parametrize("crashes", [False, True])
+def test_restarts_of_the_survivor_do_not_reset_the_timer(lan, a, lease_s, crashes):
+    staying = lan.arrive(4)
+    lan.kill(a)
+    for _ in range(7):
+        assert lan.renew(staying) == {lease_s}
+        lan.run_for(0.45 * lease_s)
+        if not crashes:
+            lan.stop(1 - a)
+        lan.start(1 - a)
+    assert lan.phases(1 - a) == ["partner-down"]
+
+
+@every_setup
+@pytest.mark.parametrize("gap_s", [0.0005, 0.3, 1.5])
+def test_quick_restarts_of_three_in_turn_are_no_data_loss(lan, a, gap_s):
+    staying = lan.arrive(6)
+    for turn in range(9):
+        number = (a + turn) % 3
+        if turn % 4:
+            lan.feed(number, e.Stop())
+            while number not in lan.stopped:
+                lan.run_for(0.01)
+        lan.restart(number)
+        lan.run_for(gap_s)
+    lan.run_for(15)
+    assert not lan.logged("store-outdated")
+    assert [(waits(lan, number), *lan.phases(number)) for number in range(3)] == [(0, "normal", "normal")] * 3
+    assert 0 not in lan.renew(staying)
+    assert fills_the_range(lan, 6)
+
+
+@every_setup
+@pytest.mark.parametrize("partner_restarts", [False, True])
+def test_an_old_snapshot_is_noticed(lan, a, lease_s, partner_restarts):
+    snapshot = lan.disks[a].copy()
+    clients = lan.arrive(10, at=a)
+    lan.run_for(5)
+    lan.stopped.add(a)
+    if partner_restarts:
+        lan.stop(1 - a)
+        lan.start(1 - a)
+    lan.restart(a, snapshot)
+    lan.run_for(15)
+    assert lan.logged("store-outdated") == {a}
+    assert lan.renew(clients, at=a) == {lease_s}
+
+
+@every_setup
+@pytest.mark.parametrize("how", ["kill", "stop"])
+def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
+    clients = lan.arrive(3, at=a) + lan.arrive(3, at=1 - a)
+    lan.renew(clients)
+    getattr(lan, how)(a)
+    for client in clients:
+        lan.give_back(client, at=1 - a)
+    lan.start(a)
+    assert [lan.storing(lan.held[client]) for client in clients] == [[]] * 6
+    assert fills_the_range(lan, 0 if how == "stop" else 6)  # after a crash, it cannot rule out a later renewal
+
+
+# --- the operator -----------------------------------------------------------------------------------
+
+
+@every_setup
+def test_peer_down_on_one_of_three_reaches_the_other(lan, a):
+    lan.arrive(6)
+    lan.kill(2)
+    lan.declare_down(2, at=a)
+    assert lan.phases(0) == lan.phases(1) == ["normal", "partner-down"]
+    lan.run_for(LEAD_S + 30)
+    assert len(lan.arrive(SIZE)) >= SIZE - 6
+
+
+@every_setup
+def test_end_wait_ends_the_wait_for_a_takeover(lan, a):
+    lan.arrive(6)
+    lan.kill(a)
+    lan.declare_down(a, at=1 - a)
+    assert waits(lan, 1 - a) > 200
+    lan.feed(1 - a, e.EndWaits())
+    assert waits(lan, 1 - a) == 0
+    assert fills_the_range(lan, 6)
+
+
+@every_setup
+def test_end_wait_ends_the_wait_for_a_partner(lan, a):
+    lan.stopped.update((0, 1))
+    lan.run_for(LEAD_S + 100)
+    lan.start(a)
+    assert not lan.arrive(1)
+    lan.feed(a, e.EndWaits())
+    assert waits(lan, a) == 0
+    assert len(lan.arrive(5)) == 5
+
+
+@every_setup
+def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
+    lan.arrive(6)
+    lan.restart(a, Disk())
+    lan.run_for(15)
+    assert lan.phases(a) == ["recovering"]
+    lan.feed(a, e.EndWaits())
+    lan.run_for(5)
+    assert (waits(lan, a), lan.phases(0), lan.phases(1)) == (0, ["normal"], ["normal"])
+    assert fills_the_range(lan, 6)
+
+
+@never_setups
+def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a):
+    lan.arrive(6)
+    lan.stop(a)
+    lan.stopped.add(1 - a)
+    lan.start(a)
+    lan.declare_down(1 - a, at=a)
+    assert waits(lan, a) > 200
+    lan.feed(a, e.EndWaits())
+    lan.start(a)
+    assert waits(lan, a) == 0
+    assert fills_the_range(lan, 6)
