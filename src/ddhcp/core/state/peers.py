@@ -78,7 +78,7 @@ class Peers:
         """Record whether a peer, at the end of a comparison, was itself back from an absence."""
         peer.is_unconfirmed = is_unconfirmed
 
-    def note_transfer(self, node: bytes, now: float) -> None:
+    def note_transfer(self, node: NodeIdentity, now: float) -> None:
         """Record that a partner has passed a free address to this node."""
         if node in self.partners:
             self.partners[node].transferred_at = now
