@@ -8,7 +8,9 @@ from __future__ import annotations
 from typing import Final, NewType
 
 BlockIndex = NewType("BlockIndex", int)  # a block's offset from the home prefix, in blocks
+ScopeNumber = NewType("ScopeNumber", int)  # a subnet, or a class's part of it, in this node's address plan
 # Who a node is, in 16 bytes. Where it is now (its locator), its 8-byte node id and a client's chaddr are plain bytes.
 NodeIdentity = NewType("NodeIdentity", bytes)
 
+HOME_SCOPE: Final = ScopeNumber(0)  # what the subnets leave of the home prefix
 NO_PEER: Final = NodeIdentity(b"")  # where a field may name a peer: this node, or none

@@ -9,6 +9,7 @@ import enum
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.states import A_LEASE, A_MEMORY, A_WISH, NOTHING
 from ..compat.capabilities import applies_policy, plan_differs
@@ -73,7 +74,7 @@ class Refusal(enum.Enum):
 class Probes(Protocol):
     """The conflict probes, which run on the client links and so belong to a higher layer."""
 
-    def can_probe_scope(self, scope: int) -> bool:
+    def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP, whose answers name the device."""
 
     def responder(self, address: int, now: float) -> bytes | None:
@@ -82,7 +83,7 @@ class Probes(Protocol):
     def is_awaited(self, address: int) -> bool:
         """Return whether a client waits for the probe of ``address``."""
 
-    def probe(self, address: int, scope: int, now: float, then: Callable[[float], None], client: bytes) -> None:
+    def probe(self, address: int, scope: ScopeNumber, now: float, then: Callable[[float], None], client: bytes) -> None:
         """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
 
 
@@ -92,7 +93,13 @@ class Applicant:
     __slots__ = ("chaddr", "key", "lease_s", "peer", "reservation", "scope")
 
     def __init__(
-        self, key: bytes, chaddr: bytes, scope: int, reservation: Reservation | None, lease_s: int, peer: Peer | None
+        self,
+        key: bytes,
+        chaddr: bytes,
+        scope: ScopeNumber,
+        reservation: Reservation | None,
+        lease_s: int,
+        peer: Peer | None,
     ) -> None:
         self.key = key  # its identity
         self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
@@ -278,7 +285,7 @@ class Eligibility(Component):
         reservation = plan.reservation(address)
         if reservation is not None and not applies_policy(peer) and not reservation.recognises(key, chaddr):
             reservation = None
-        return Applicant(key, chaddr, plan.scope_at(address) or 0, reservation, SHORTEST_GRANT_S, peer)
+        return Applicant(key, chaddr, plan.scope_at(address) or HOME_SCOPE, reservation, SHORTEST_GRANT_S, peer)
 
     def _is_same_host(self, client: Applicant, holder: Lease) -> bool:
         """Return whether a reserved address is bound to the client's host, under another identity or interface."""

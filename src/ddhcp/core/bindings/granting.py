@@ -6,7 +6,7 @@ import math
 from typing import Final
 
 from ...dhcp import Message
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
 from ..effects import ProlongLease
 from ..errors import require
@@ -170,9 +170,11 @@ class Granting(Component):
             return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
         if self._leases.plan.reservation(address) is not None:
             return math.inf
-        return FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.scope_at(address) or 0, now) else math.inf
+        return (
+            FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.scope_at(address) or HOME_SCOPE, now) else math.inf
+        )
 
-    def has_max_identities(self, chaddr: bytes, scope: int) -> bool:
+    def has_max_identities(self, chaddr: bytes, scope: ScopeNumber) -> bool:
         """Return whether this hardware address has reached its limit of client identifiers with an address."""
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, scope)

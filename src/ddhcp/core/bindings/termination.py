@@ -169,7 +169,7 @@ class Termination(Component):
         self._leases.extend_quarantine(address, until)
 
     def _is_quarantine_full(self) -> bool:
-        leases, scopes = self._leases, range(self._leases.plan.scope_count)
+        leases, scopes = self._leases, self._leases.plan.scope_numbers
         stored = leases.offered_count + sum(
             leases.free_in_scope(scope) + leases.used_in_scope(scope) for scope in scopes
         )

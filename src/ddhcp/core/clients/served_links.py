@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from itertools import chain
 
 from ...dhcp import constants as c
+from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ..bindings.address_space import AddressSpace
 from ..config import NodeConfig
 from ..events import ClientLink
@@ -35,7 +36,7 @@ class ServedLinks(Component):
         self._policies = policies
         self._conflicts = conflicts
         self._allocator = allocator
-        self._subnets_here: tuple[int, ...] = ()
+        self._subnets_here: tuple[ScopeNumber, ...] = ()
 
     def include_stored(self, addresses: Iterable[int]) -> None:
         """Add the addresses of stored leases to the pool: their subnet may return with an interface or a reload."""
@@ -99,7 +100,7 @@ class ServedLinks(Component):
         self._reserve_own()
         plan, on_links = self._leases.plan, self._policies.subnets.on_links
         scopes = {scope: network for network in chain(*on_links.values()) for scope in plan.scopes_of(network)}
-        self._demand.is_at_home = (plan.scope_count == 1 and plan.size_of(0) > 0) or 0 in scopes
+        self._demand.is_at_home = (plan.scope_count == 1 and plan.size_of(HOME_SCOPE) > 0) or HOME_SCOPE in scopes
         self._subnets_here = tuple(sorted(scope for scope in scopes if scope and plan.size_of(scope)))
         links = {
             scope: tuple(name for name, networks in on_links.items() if network in networks)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from ..bindings.record_publisher import Publisher
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -41,15 +41,15 @@ class AddressBalancer(Component):
         self._publisher = publisher
         self._takeover = takeover
         self._not_before = -math.inf
-        self._retry: dict[int, None] = {}
+        self._retry: dict[ScopeNumber, None] = {}
         self._retry_at = math.inf
         # By scope and partner, the free addresses of all at that time.
-        self._balanced: dict[tuple[int, NodeIdentity], int] = {}
+        self._balanced: dict[tuple[ScopeNumber, NodeIdentity], int] = {}
 
     def reset(self) -> None:
         """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
         self._balanced.clear()
-        self._leases.changed_scopes.update(dict.fromkeys(range(self._leases.plan.scope_count)))
+        self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scope_numbers))
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
         """Pass on the free addresses that another replica set member can use and this node cannot."""
@@ -95,7 +95,7 @@ class AddressBalancer(Component):
             if partners and scope < self._leases.plan.scope_count:
                 self._balance(scope, partners, now)
 
-    def _review_shortage(self, scope: int) -> None:
+    def _review_shortage(self, scope: ScopeNumber) -> None:
         """Have the free addresses of resigned partners taken over once this node's own run short."""
         resigned = [peer for peer in self._peers.partners.values() if peer.has_resigned]
         short = self._takeover.short_scopes
@@ -108,14 +108,14 @@ class AddressBalancer(Component):
     def hand_over(self, now: float) -> None:
         """Pass most free addresses to the partners before a stop. The rest are for a return without them."""
         partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
-        for scope in range(self._leases.plan.scope_count):
+        for scope in self._leases.plan.scope_numbers:
             heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
             free = self._leases.free_in_scope(scope)
             for peer in heirs:
                 if count := (free - math.ceil(free / KEPT_SHARE)) // len(heirs):
                     self._pass(scope, peer, count, now)
 
-    def _balance(self, scope: int, partners: list[Peer], now: float) -> None:
+    def _balance(self, scope: ScopeNumber, partners: list[Peer], now: float) -> None:
         leases = self._leases
         total = leases.free_in_scope(scope) + sum(leases.free_at(scope, peer.address) for peer in partners)
         # Partners that store different blocks can each count fewer at the other, and would transfer forever.
@@ -149,7 +149,7 @@ class AddressBalancer(Component):
     def _is_ready(self, peer: Peer, now: float) -> bool:
         return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))
 
-    def _pass(self, scope: int, peer: Peer, count: int, now: float) -> int:
+    def _pass(self, scope: ScopeNumber, peer: Peer, count: int, now: float) -> int:
         """Pass up to ``count`` addresses to a failover partner, those that would be used last. Returns how many."""
         passed = 0
         for index in reversed(self._leases.blocks_with_free(scope)):
@@ -163,7 +163,7 @@ class AddressBalancer(Component):
                     return passed
         return passed
 
-    def _unclaimed(self, scope: int, now: float) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
+    def _unclaimed(self, scope: ScopeNumber, now: float) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
         """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's."""
         plan = self._leases.plan
         extents = plan.blocks_of(scope)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -23,7 +23,7 @@ class AddressTakeover(Component):
     def __init__(self, state: State, publisher: Publisher) -> None:
         super().__init__(state)
         self._publisher = publisher
-        self.short_scopes: set[int] = set()  # those that need the free addresses of resigned partners
+        self.short_scopes: set[ScopeNumber] = set()  # those that need the free addresses of resigned partners
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
         """Make this node an active member of a replica set once it has all records. Returns when to recheck."""

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import NodeIdentity, ScopeNumber
 from ..address_set import Span, merge_spans
 from ..clients.subnets.network_options import addresses_in
 from ..compat.capabilities import plan_differs
@@ -20,7 +20,7 @@ from ..wiring import Components
 class SubnetUsage:
     """The dynamic addresses of a subnet in the whole swarm. ``is_served``: this node has clients there."""
 
-    scope: int
+    scope: ScopeNumber
     network: Network
     size: int
     used: int
@@ -61,7 +61,7 @@ class SubnetInspection(Component):
 
     def free_here(self) -> int:
         """Return the number of addresses that this node can lease without claiming a block."""
-        return sum(map(self._leases.free_in_scope, range(self._leases.plan.scope_count)))
+        return sum(map(self._leases.free_in_scope, self._leases.plan.scope_numbers))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""
@@ -102,7 +102,7 @@ class SubnetInspection(Component):
             servers=[context.address, *servers] if usage.is_served else servers,
         )
 
-    def _lease_time_s(self, scope: int) -> int:
+    def _lease_time_s(self, scope: ScopeNumber) -> int:
         subnet, context = self._leases.plan.subnet(scope), self._context
         own_s = subnet.profile.lease_time_s if subnet is not None else None
         return own_s or context.config.policy.everyone.lease_time_s or context.lease_time_s

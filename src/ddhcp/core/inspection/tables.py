@@ -112,7 +112,7 @@ class Inspection(Component):
         return Wait("claiming", max(0.0, self._claimer.left_s(now))) if self._table.claiming else None
 
     def _has_share(self) -> bool:
-        return any(self._leases.free_in_scope(scope) for scope in range(self._leases.plan.scope_count))
+        return any(self._leases.free_in_scope(scope) for scope in self._leases.plan.scope_numbers)
 
     def other_swarms(self, now: float) -> list[str]:
         """Return the prefix and address block size of each foreign swarm seen recently on the server link."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
 from ...swarm import USAGES_PER_MESSAGE, Subnets
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -35,15 +35,15 @@ class AddressUsage(Component):
         self._reports: dict[NodeIdentity, dict[int, int]] = {}  # by peer, then by an address of the scope
         self._report_size = 0
         self._reported_blocks: dict[NodeIdentity, int] = {}  # by peer: how many blocks its report is about
-        self._caps: dict[NodeIdentity, dict[int, int]] = {}  # by peer that has lost blocks since, then by scope
-        self._remote: dict[int, int] = {}  # by scope: the sum of the reports
-        self._opaque: dict[int, int] = {}  # by scope: addresses in blocks of nodes that do not report
-        self._blocked: dict[int, int] = {}  # by scope: addresses of servers and routers
+        self._caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}  # by peer that has lost blocks since, then by scope
+        self._remote: dict[ScopeNumber, int] = {}  # by scope: the sum of the reports
+        self._opaque: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
+        self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
         self._counted_at = self._sent_at = self._full_at = -math.inf
         self._sent: dict[int, int] = {}
         self._sent_version = 0
 
-    def count(self, scope: int, now: float) -> tuple[int, int, int]:
+    def count(self, scope: ScopeNumber, now: float) -> tuple[int, int, int]:
         """Return the size of a scope, and how many of its addresses are used and free."""
         leases = self._leases
         if self._plan is not leases.plan or now >= self._counted_at + RECOUNT_S:
@@ -52,7 +52,7 @@ class AddressUsage(Component):
         used = min(size, max(leases.used_in_scope(scope), leases.own_in_scope(scope) + self._remote.get(scope, 0)))
         return size, used, max(leases.free_in_scope(scope), size - used - self._opaque.get(scope, 0))
 
-    def is_scarce(self, scope: int, now: float) -> bool:
+    def is_scarce(self, scope: ScopeNumber, now: float) -> bool:
         """Return whether few addresses of a scope are neither used nor offered."""
         size, _, free = self.count(scope, now)
         return (free - self._leases.offered_in_scope(scope)) * FEW_FREE < size
@@ -84,7 +84,7 @@ class AddressUsage(Component):
 
         A dead node reports no more, while those that take its blocks over count the same leases.
         """
-        caps: dict[NodeIdentity, dict[int, int]] = {}
+        caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}
         for node, reported in list(self._reported_blocks.items()):
             blocks = self._table.claims_of.get(node, 0)
             if blocks < reported or (node in self._caps and blocks != reported):
@@ -111,7 +111,7 @@ class AddressUsage(Component):
         silent = {node for node in claims if (peer := self._peers.get(node)) is None or not has_subnets(peer)}
         silent = {node for node in silent if not self._replica_sets.shared_with(node)}
         if self._plan.scope_count == 1:
-            self._opaque[0] = sum(claims[node] for node in silent) * pool.block_size
+            self._opaque[HOME_SCOPE] = sum(claims[node] for node in silent) * pool.block_size
         elif silent:
             for index, block in self._table.known.items():
                 if block.state is BlockState.CLAIMED and block.owner_address in silent:
@@ -121,7 +121,7 @@ class AddressUsage(Component):
                             overlap = min(high + 1, first + pool.block_size) - max(low, first)
                             self._add(self._opaque, low, max(0, overlap))
 
-    def _add(self, counts: dict[int, int], address: int, count: int) -> None:
+    def _add(self, counts: dict[ScopeNumber, int], address: int, count: int) -> None:
         scope = self._plan.scope_at(address)
         if scope is not None:
             counts[scope] = counts.get(scope, 0) + count
@@ -160,7 +160,7 @@ class AddressUsage(Component):
         if now < self.deadline():
             return
         leases, is_full = self._leases, now >= self._full_at
-        scopes = filter(leases.own_in_scope, range(leases.plan.scope_count))
+        scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
         counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
         usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
         usage += [(address, 0) for address in self._sent if address not in counts]

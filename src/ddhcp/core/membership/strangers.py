@@ -315,9 +315,7 @@ class Strangers(Component):
     def _overlaps_ranges(self, first: int, last: int) -> bool:
         plan = self._leases.plan
         return any(
-            low <= last and first <= high
-            for scope in range(plan.scope_count)
-            for low, high in plan.dynamic_spans(scope)
+            low <= last and first <= high for scope in plan.scope_numbers for low, high in plan.dynamic_spans(scope)
         )
 
     def _cause(self, address: int, server: _Server) -> str:

@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
@@ -49,7 +49,7 @@ class BlockClaimer(Component):
         self._plan = self._leases.plan
         self.supply = SpareAddresses(state)
         self._supplies = {0: self.supply}
-        self._retries: Timers[int] = Timers()  # by scope
+        self._retries: Timers[ScopeNumber] = Timers()  # by scope
         self._former: OrderedDict[BlockIndex, None] = OrderedDict()  # the most recent last
         self._not_before = -math.inf  # the link is not expected to work earlier
         self._expedited_at = -math.inf
@@ -92,7 +92,7 @@ class BlockClaimer(Component):
         """Speed up the pending claims of free blocks, because a client waits for one."""
         self._expedite(SOON_GAP_S, now)
 
-    def ensure_supply(self, now: float, scope: int = 0) -> None:
+    def ensure_supply(self, now: float, scope: ScopeNumber = HOME_SCOPE) -> None:
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
         waiting = self._demand.in_scope(scope)
         has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
@@ -119,7 +119,7 @@ class BlockClaimer(Component):
         if supply.retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, supply.retry_at)
 
-    def _supply_of(self, scope: int) -> SpareAddresses:
+    def _supply_of(self, scope: ScopeNumber) -> SpareAddresses:
         if self._plan is not self._leases.plan:  # scopes may have been renumbered
             self._plan, self._supplies = self._leases.plan, {0: self.supply}
         supply = self._supplies.get(scope)
@@ -151,7 +151,7 @@ class BlockClaimer(Component):
         """Remember an address block that this node no longer owns."""
         remember(self._former, index, None, MAX_FORMER)
 
-    def choose(self, wanted: int, now: float, scope: int = 0) -> list[BlockIndex]:
+    def choose(self, wanted: int, now: float, scope: ScopeNumber = HOME_SCOPE) -> list[BlockIndex]:
         """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
         chosen: dict[BlockIndex, None] = {}
@@ -163,7 +163,7 @@ class BlockClaimer(Component):
                 chosen[index] = None
         return list(chosen)
 
-    def _candidates(self, scope: int, count: int, now: float) -> Iterator[BlockIndex]:
+    def _candidates(self, scope: ScopeNumber, count: int, now: float) -> Iterator[BlockIndex]:
         """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(scope)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ..state.component import Component, State
 from ..state.demand import BurstDetector, DecayingCount
 from .claim_arbitration import is_late
@@ -26,7 +27,7 @@ class SpareAddresses(Component):
     if nothing was postponed.
     """
 
-    def __init__(self, state: State, scope: int = 0) -> None:
+    def __init__(self, state: State, scope: ScopeNumber = HOME_SCOPE) -> None:
         super().__init__(state)
         self._scope = scope
         self._arrived = self._leases.allocated_in_scope(scope)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, WantedClient
 from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
@@ -37,7 +37,7 @@ class _Loan:
     request: Message
     link: str
     identity: bytes
-    scope: int
+    scope: ScopeNumber
     lenders: list[NodeIdentity]
 
 
@@ -57,7 +57,7 @@ class AddressBorrowing(Component):
         )
         self._exhausted_until: dict[NodeIdentity, float] = {}  # nodes that had no free address
 
-    def borrow(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> None:
+    def borrow(self, request: Message, link: str, identity: bytes, scope: ScopeNumber, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
         if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
@@ -77,7 +77,7 @@ class AddressBorrowing(Component):
         )
         return is_alive and address not in self._exhausted_until
 
-    def locate(self, request: Message, identity: bytes, scope: int, *, wants_any: bool = False) -> Locate:
+    def locate(self, request: Message, identity: bytes, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
         near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else 0
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)

@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm import LookupMessage
 from ..compat.capabilities import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
@@ -41,8 +41,8 @@ class ClientDirectory(Component):
         super().__init__(state)
         self._placement = placement
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
-        self._registry: OrderedDict[tuple[int, bytes], int] = OrderedDict()
-        self._first_requesters: OrderedDict[tuple[int, bytes], NodeIdentity] = OrderedDict()
+        self._registry: OrderedDict[tuple[ScopeNumber, bytes], int] = OrderedDict()
+        self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, NodeIdentity] = OrderedDict()
         # By leased address: the version of the hash ring and of the record when it was registered, and how often.
@@ -78,11 +78,11 @@ class ClientDirectory(Component):
         best = min(registrars, key=lambda address: max(informed_at, joined_at[address]), default=b"")
         return [peer for peer in peers if peer.address == best]
 
-    def address_of(self, scope: int, chaddr: bytes) -> int | None:
+    def address_of(self, scope: ScopeNumber, chaddr: bytes) -> int | None:
         """Return the client directory's address for a client in a scope, if any."""
         return self._registry.get((scope, chaddr))
 
-    def served_by(self, scope: int, chaddr: bytes, requester: NodeIdentity) -> NodeIdentity:
+    def served_by(self, scope: ScopeNumber, chaddr: bytes, requester: NodeIdentity) -> NodeIdentity:
         """Return the first node that looked up an unregistered client; if none did, record ``requester``."""
         if not self._context.has(Safeguard.REGISTRARS):
             return requester
@@ -97,12 +97,12 @@ class ClientDirectory(Component):
     def replan(self) -> None:
         """Re-index the client directory after the scopes have changed."""
         plan = self._leases.plan
-        registered = (((plan.scope_at(at) or 0, chaddr), at) for (_, chaddr), at in self._registry.items())
+        registered = (((plan.scope_at(at) or HOME_SCOPE, chaddr), at) for (_, chaddr), at in self._registry.items())
         self._registry = OrderedDict(registered)
 
     def register(self, chaddr: bytes, address: int) -> None:
         """Store a client's address in the directory."""
-        key = self._leases.plan.scope_at(address) or 0, chaddr
+        key = self._leases.plan.scope_at(address) or HOME_SCOPE, chaddr
         remember(self._registry, key, address, MAX_REGISTERED)
         self._first_requesters.pop(key, None)
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from ...dhcp import Message
 from ...dhcp.constants import DISCOVER
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
 from ..authority.authority import Authority
 from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
@@ -54,7 +54,7 @@ class _Query:
     request: Message
     link: str
     identity: bytes
-    scope: int
+    scope: ScopeNumber
     queried: tuple[NodeIdentity, ...] = ()
     address: int | None = None
     was_redirected: bool = False
@@ -96,13 +96,13 @@ class Lookup(Component):
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def known_addresses(self, request: Message, identity: bytes, scope: int, now: float) -> list[int]:
+    def known_addresses(self, request: Message, identity: bytes, scope: ScopeNumber, now: float) -> list[int]:
         """Return a client's previous and requested addresses in its scope."""
         lease, wanted = self._leases.in_scope(scope, identity, request.chaddr), request.requested_address
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
 
-    def find_lease(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> bool:
+    def find_lease(self, request: Message, link: str, identity: bytes, scope: ScopeNumber, now: float) -> bool:
         """Start a lookup of a client's lease at other nodes. Returns False if there is no peer to query."""
         if (request.xid, request.chaddr) in self.pending:
             return True
@@ -112,7 +112,7 @@ class Lookup(Component):
 
     def confirm_address(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
-        query = _Query(request, link, identity, self._leases.plan.scope_at(address) or 0)
+        query = _Query(request, link, identity, self._leases.plan.scope_at(address) or HOME_SCOPE)
         return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
     def _query_owner(self, query: _Query, address: int, now: float) -> bool:
@@ -275,7 +275,7 @@ class Lookup(Component):
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Handle a peer's query (LOCATE): report each client's lease, lend it an address, or redirect the sender."""
-        scope = self._leases.plan.scope_at(message.near) or 0 if message.near else 0
+        scope = self._leases.plan.scope_at(message.near) or HOME_SCOPE if message.near else HOME_SCOPE
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
             here = [lease for lease in held if self._may_keep(client, lease.address, message, peer, now)]
@@ -303,7 +303,7 @@ class Lookup(Component):
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
         self._context.send_extension(peer.address, found)
 
-    def _redirect(self, client: WantedClient, scope: int, peer: Peer) -> bool:
+    def _redirect(self, client: WantedClient, scope: ScopeNumber, peer: Peer) -> bool:
         """Redirect a peer to the node that the directory lists for a client. Returns whether there is one."""
         address = self._directory.address_of(scope, client.chaddr)
         if address is not None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp.constants import OPT_ROUTER
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..address_set import AddressSet, Span
 from ..compat.older_versions import plan_digest
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
@@ -27,7 +27,7 @@ class Scope:
     it serves only reservations.
     """
 
-    network: int
+    network: ScopeNumber
     subnet: Subnet | None
     ranges: tuple[AddressRange, ...] = ()
     only: tuple[str, ...] = ()
@@ -56,10 +56,11 @@ class AddressPlan:
         for address in sorted({*self._reserved, *self._infrastructure}):
             self._excepted.setdefault(pool.index_of(address), []).append(address)
         ranges = self._common_ranges(self.prefix)
-        self.scopes = [Scope(0, None, ranges, (), bool(ranges) or not policy.ranges)]
-        self._class_scopes: dict[int, list[int]] = {}  # by network
+        self.scopes = [Scope(HOME_SCOPE, None, ranges, (), bool(ranges) or not policy.ranges)]
+        self._class_scopes: dict[ScopeNumber, list[ScopeNumber]] = {}  # by network
         self._add_scopes()
         self.scope_count = len(self.scopes)
+        self.scope_numbers = [ScopeNumber(number) for number in range(self.scope_count)]
         self._segments = sorted(self._make_segments())  # first address, last address, scope
         self._firsts = [first for first, _, _ in self._segments]
         self._dynamic_spans = self._make_dynamic_spans()
@@ -83,28 +84,28 @@ class AddressPlan:
             is_dynamic = subnet.is_dynamic and (is_configured or bool(ranges) or not self._policy.ranges)
             if not ranges and self._encloses_prefix(subnet.network):
                 ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
-            self.scopes.append(Scope(len(self.scopes), subnet, ranges, subnet.only, is_dynamic))
+            self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, ranges, subnet.only, is_dynamic))
         subnet_at = finder([subnet.network for subnet in subnets])
         for client_class in self._policy.classes:
-            by_network: dict[int, list[AddressRange]] = {}
+            by_network: dict[ScopeNumber, list[AddressRange]] = {}
             for addresses in client_class.ranges:
                 position = subnet_at(addresses.first)
                 if position is not None:
-                    by_network.setdefault(position + 1, []).append(addresses)
+                    by_network.setdefault(ScopeNumber(position + 1), []).append(addresses)
                 elif self._policy.serves_prefix and addresses.first in self.prefix:
-                    by_network.setdefault(0, []).append(addresses)
+                    by_network.setdefault(HOME_SCOPE, []).append(addresses)
             for network, found in by_network.items():
-                self._class_scopes.setdefault(network, []).append(len(self.scopes))
+                self._class_scopes.setdefault(network, []).append(ScopeNumber(len(self.scopes)))
                 self.scopes.append(Scope(network, self.scopes[network].subnet, tuple(found), (client_class.name,)))
 
-    def _make_segments(self) -> list[tuple[int, int, int]]:
+    def _make_segments(self) -> list[tuple[int, int, ScopeNumber]]:
         """Assign each address to one scope: a class's ranges first, then a subnet, then the rest of the pool."""
-        segments: list[tuple[int, int, int]] = []
-        for number, scope in enumerate(self.scopes):
+        segments: list[tuple[int, int, ScopeNumber]] = []
+        for number, scope in zip(self.scope_numbers, self.scopes, strict=True):
             if scope.network != number:
                 segments += [(first, last, number) for first, last in _as_set(scope.ranges).spans]
         taken = AddressSet([(first, last) for first, last, _ in segments])
-        for number, scope in enumerate(self.scopes):
+        for number, scope in zip(self.scope_numbers, self.scopes, strict=True):
             if scope.network == number and scope.subnet is not None:
                 network = scope.subnet.network
                 segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
@@ -113,38 +114,38 @@ class AddressPlan:
             around = AddressSet([each.span for each in self.networks if self._encloses_prefix(each)])
             beside = [(address, address) for address in self._reserved if address in around]
             for low, high in AddressSet([self.prefix.span, *beside]).spans:
-                segments += [(first, last, 0) for first, last in taken.gaps(low, high)]
+                segments += [(first, last, HOME_SCOPE) for first, last in taken.gaps(low, high)]
         return segments
 
     def _make_dynamic_spans(self) -> list[list[Span]]:
-        allowed = [self._allowed(scope) for scope in range(self.scope_count)]
+        allowed = [self._allowed(scope) for scope in self.scope_numbers]
         spans: list[list[Span]] = [[] for _ in self.scopes]
         for first, last, number in self._segments:
             spans[number] += allowed[number].within(first, last)
         return spans
 
-    def _allowed(self, scope: int) -> AddressSet:
+    def _allowed(self, scope: ScopeNumber) -> AddressSet:
         subnet = self.subnet(scope)
         routers = AddressSet([(address, address) for address in (subnet.routers if subnet is not None else ())])
         return AddressSet([gap for first, last in self.configured_spans(scope) for gap in routers.gaps(first, last)])
 
-    def configured_spans(self, scope: int) -> list[Span]:
+    def configured_spans(self, scope: ScopeNumber) -> list[Span]:
         """Return the configured address ranges of a subnet or class, without the network and broadcast addresses."""
         network, ranges = self.network_of(scope), self.scopes[scope].ranges
         if not self.scopes[scope].is_dynamic or network.prefix + 1 >= network.last:
             return []
         return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)
 
-    def network_of(self, scope: int) -> Network:
+    def network_of(self, scope: ScopeNumber) -> Network:
         """Return the network that a scope is in."""
         subnet = self.scopes[scope].subnet
         return subnet.network if subnet is not None else self.prefix
 
-    def subnet_scopes(self) -> list[int]:
+    def subnet_scopes(self) -> list[ScopeNumber]:
         """Return the scopes of all subnets, including scope 0 (the rest of the pool) unless it is empty."""
         return sorted({self.scopes[scope].network for _, _, scope in self._segments})
 
-    def longest_lease_s(self, scope: int, default_s: int) -> int:
+    def longest_lease_s(self, scope: ScopeNumber, default_s: int) -> int:
         """Return the longest lease that a client can get in a scope's subnet, given the default lease time."""
         subnet = self.subnet(scope)
         profile = subnet.profile if subnet is not None else self._policy.everyone
@@ -153,15 +154,17 @@ class AddressPlan:
         )
         return max(longest_s, self._longer.get(None, 0), self._longer.get(self.scopes[scope].network, 0))
 
-    def _longer_leases(self) -> dict[int | None, int]:
+    def _longer_leases(self) -> dict[ScopeNumber | None, int]:
         """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
         groups = [(each.profile, each.subnets) for each in self._policy.classes]
         groups += [(each.profile, each.subnets) for each in self._policy.reservations if each.address is None]
-        found: dict[int | None, int] = {}
+        found: dict[ScopeNumber | None, int] = {}
         for profile, networks in groups:
             # A network that is no subnet here may enclose several.
             scopes = [self.network_at(network.prefix) for network in networks]
-            is_exact = all(self.network_of(scope or 0) == each for scope, each in zip(scopes, networks, strict=True))
+            is_exact = all(
+                self.network_of(scope or HOME_SCOPE) == each for scope, each in zip(scopes, networks, strict=True)
+            )
             for scope in scopes if scopes and is_exact else [None]:
                 found[scope] = max(found.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
         return found
@@ -175,7 +178,7 @@ class AddressPlan:
         for addresses in self._excepted.values():
             for address in addresses:
                 if address in self._dynamic and not self._is_edge(address):
-                    sizes[self.scope_at(address) or 0] -= 1
+                    sizes[self.scope_at(address) or HOME_SCOPE] -= 1
         return sizes
 
     def changed_reservations(self, before: AddressPlan) -> set[int] | None:
@@ -184,7 +187,7 @@ class AddressPlan:
             return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
-    def scope_at(self, address: int) -> int | None:
+    def scope_at(self, address: int) -> ScopeNumber | None:
         """Return the scope of an address; None if it is in none."""
         at = bisect_right(self._firsts, address) - 1
         if at < 0:
@@ -192,46 +195,46 @@ class AddressPlan:
         _, last, scope = self._segments[at]
         return scope if address <= last else None
 
-    def scopes_in(self, index: BlockIndex) -> tuple[int, ...]:
+    def scopes_in(self, index: BlockIndex) -> tuple[ScopeNumber, ...]:
         """Return the scopes that have addresses in block ``index``."""
         first = self.pool.first_address(index)
         start = max(0, bisect_right(self._firsts, first) - 1)
         near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
         return tuple({scope: None for _, last, scope in near if last >= first})
 
-    def dynamic_spans(self, scope: int) -> list[Span]:
+    def dynamic_spans(self, scope: ScopeNumber) -> list[Span]:
         """Return the dynamic address ranges of a scope (a subnet, or a class's part of it), ascending."""
         return self._dynamic_spans[scope]
 
-    def size_of(self, scope: int) -> int:
+    def size_of(self, scope: ScopeNumber) -> int:
         """Return the number of dynamically leasable addresses in a scope."""
         return self._sizes[scope]
 
-    def blocks_of(self, scope: int) -> list[range]:
+    def blocks_of(self, scope: ScopeNumber) -> list[range]:
         """Return the indices of the blocks with dynamic addresses of a scope."""
         return self.pool.blocks_in(self._dynamic_spans[scope])
 
-    def address_in(self, scope: int) -> int:
+    def address_in(self, scope: ScopeNumber) -> int:
         """Return an address that identifies a scope to peers, whose scope numbers differ."""
         spans = self._dynamic_spans[scope]
         return spans[0][0] if spans else self.network_of(scope).prefix
 
-    def is_useful(self, index: BlockIndex, scope: int) -> bool:
+    def is_useful(self, index: BlockIndex, scope: ScopeNumber) -> bool:
         """Return whether block ``index`` overlaps the dynamic ranges of a scope."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
         return any(low <= last and first <= high for low, high in self._dynamic_spans[scope])
 
-    def subnet(self, scope: int) -> Subnet | None:
+    def subnet(self, scope: ScopeNumber) -> Subnet | None:
         """Return the subnet that a scope is in, if any."""
         return self.scopes[scope].subnet
 
-    def network_at(self, address: int) -> int | None:
+    def network_at(self, address: int) -> ScopeNumber | None:
         """Return the scope of the subnet that an address is in; None if it is in no scope."""
         scope = self.scope_at(address)
         return self.scopes[scope].network if scope is not None else None
 
-    def scopes_of(self, network: int) -> list[int]:
+    def scopes_of(self, network: ScopeNumber) -> list[ScopeNumber]:
         """Return the scopes of one subnet, class ranges first."""
         return [*self._class_scopes.get(network, ()), network]
 

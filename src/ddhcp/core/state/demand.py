@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...primitives.identifiers import ScopeNumber
+
 BURST_WINDOW_S: Final = 0.5
 MIN_BURST: Final = 16  # clients within the window; fewer are served from the spares
 BURST_GROWTH: Final = 8  # clients expected for each one within the window, as supply lags by a claim and a probe
@@ -57,18 +59,18 @@ class Demand:
     __slots__ = ("_by_scope", "at_home", "full", "is_at_home", "total")
 
     def __init__(self) -> None:
-        self._by_scope: dict[int, int] = {}
+        self._by_scope: dict[ScopeNumber, int] = {}
         self.total = self.at_home = 0
         self.is_at_home = True
-        self.full: set[int] = set()
+        self.full: set[ScopeNumber] = set()
 
-    def change(self, scope: int, change: int) -> None:
+    def change(self, scope: ScopeNumber, change: int) -> None:
         """Adjust the number of waiting clients of a scope."""
         self._by_scope[scope] = self._by_scope.get(scope, 0) + change
         self.total += change
         if not scope:
             self.at_home += change
 
-    def in_scope(self, scope: int) -> int:
+    def in_scope(self, scope: ScopeNumber) -> int:
         """Return how many clients wait for an address of ``scope``."""
         return self._by_scope.get(scope, 0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity
 from .blocks import DRIFT
 from .context import Context
 from .lease import SELF, Lease
@@ -45,7 +45,7 @@ class FailoverTimes:
     def longest_s(self, index: BlockIndex) -> int:
         """Return the longest lease that a client without a reserved address can get in a block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
-        return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (0,))
+        return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (HOME_SCOPE,))
 
     def takeover_at(self, replicas: ReplicaSet) -> float:
         """Return when the last lease ends that lost members of a replica set can have granted unseen."""

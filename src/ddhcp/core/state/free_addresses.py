@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Set
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -28,14 +28,14 @@ class FreeAddresses:
     def __init__(self, plan: AddressPlan) -> None:
         self.plan = plan
         self._pool = plan.pool
-        self._subnets = [SubnetLeases(scope) for scope in range(plan.scope_count)]
+        self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self._blocks: dict[BlockIndex, BlockLeases] = {}
         self._blocked: set[int] = set()
         self._tainted: set[int] = set()
-        self.changed_scopes: dict[int, None] = {}
+        self.changed_scopes: dict[ScopeNumber, None] = {}
 
     def _subnet_of(self, block: BlockLeases, address: int) -> SubnetLeases:
-        return block.subnet if block.subnet is not None else self._subnets[self.plan.scope_at(address) or 0]
+        return block.subnet if block.subnet is not None else self._subnets[self.plan.scope_at(address) or HOME_SCOPE]
 
     def _block_at(self, address: int) -> BlockLeases:
         return self._blocks[self._pool.index_of(address)]
@@ -128,7 +128,7 @@ class FreeAddresses:
 
     def _check_free_index(self) -> None:
         """Raise ``InvariantError`` unless exactly the unbound dynamic addresses are indexed, each at its allocator."""
-        counts: Counter[tuple[int, NodeIdentity]] = Counter()
+        counts: Counter[tuple[ScopeNumber, NodeIdentity]] = Counter()
         for block in self._blocks.values():
             free: dict[int, NodeIdentity] = {}
             for address in self.plan.dynamic_addresses(block.index):
@@ -171,11 +171,11 @@ class FreeAddresses:
         """The number of addresses outside the subnets that this node can allocate."""
         return self._subnets[0].free_count
 
-    def free_in_scope(self, scope: int) -> int:
+    def free_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many addresses of a scope this node can allocate."""
         return self._subnets[scope].free_count
 
-    def free_at(self, scope: int, node: NodeIdentity) -> int:
+    def free_at(self, scope: ScopeNumber, node: NodeIdentity) -> int:
         """Return how many free addresses of a scope another node holds in the stored blocks."""
         return self._subnets[scope].free_elsewhere.get(node, 0)
 
@@ -187,16 +187,16 @@ class FreeAddresses:
             (subnet.free_count - subnet.with_free.get(index, 0) for subnet in subnets), default=self._pool.address_count
         )
 
-    def blocks_with_free(self, scope: int) -> list[BlockIndex]:
+    def blocks_with_free(self, scope: ScopeNumber) -> list[BlockIndex]:
         """Return the blocks in which this node can allocate addresses of a scope, in the order of use."""
         return list(self._subnets[scope].with_free)
 
-    def free_in_block(self, index: BlockIndex, scope: int) -> Collection[int]:
+    def free_in_block(self, index: BlockIndex, scope: ScopeNumber) -> Collection[int]:
         """Return this node's free addresses of a scope in one block, in the order of use."""
         block = self._blocks[index]
         return block.free if block.subnet is not None else [x for x in block.free if self.plan.scope_at(x) == scope]
 
-    def pick_free(self, identity: bytes, scope: int = 0) -> int | None:
+    def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> int | None:
         """Choose a free address from the first block that has one.
 
         A hash of the client's identity selects it if it was never used, so that a server without its store is likely
@@ -211,7 +211,7 @@ class FreeAddresses:
             return next(iter(free))
         return None
 
-    def some_free(self, scope: int, count: int, known: Set[int]) -> list[int]:
+    def some_free(self, scope: ScopeNumber, count: int, known: Set[int]) -> list[int]:
         """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
         found: list[int] = []
         for index in self._subnets[scope].with_free:

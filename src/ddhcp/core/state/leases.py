@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
 from ..records import StoredLease
 from .address_plan import AddressPlan
@@ -84,7 +84,7 @@ class LeaseTable(FreeAddresses):
             x.address: self._subnet_at(x.address).end_quarantine(x.address) for x in self if x.state is DECLINED
         }
         self.plan, self._pool = plan, plan.pool
-        self._subnets = [SubnetLeases(scope) for scope in range(plan.scope_count)]
+        self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
         for block in self._blocks.values():
             block.free, block.free_elsewhere = {}, {}
@@ -157,19 +157,19 @@ class LeaseTable(FreeAddresses):
         """Return the addresses of a stored block that have a lease record."""
         return self._blocks[index].recorded()
 
-    def used_in_scope(self, scope: int) -> int:
+    def used_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many dynamic addresses of a scope are bound in the stored blocks."""
         return self._subnets[scope].used
 
-    def own_in_scope(self, scope: int) -> int:
+    def own_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many dynamic addresses of a scope are bound in the blocks that this node announces."""
         return self._subnets[scope].own
 
-    def allocated_in_scope(self, scope: int) -> int:
+    def allocated_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many free addresses of a scope this node has offered or bound since the ranges changed."""
         return self._subnets[scope].allocated
 
-    def offered_in_scope(self, scope: int) -> int:
+    def offered_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many addresses of a scope this node has offered."""
         return len(self._subnets[scope].offers)
 
@@ -241,7 +241,7 @@ class LeaseTable(FreeAddresses):
         found = [lease for subnet in self._subnets for lease in subnet.clients.all_of(identity, chaddr).values()]
         return sorted((x for x in found if x.state is LEASED), key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
-    def in_scope(self, scope: int, identity: bytes, chaddr: bytes) -> Lease | None:
+    def in_scope(self, scope: ScopeNumber, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
         return self._subnets[scope].clients.of(identity, chaddr)
 
@@ -288,21 +288,21 @@ class LeaseTable(FreeAddresses):
             and (is_matched_by_peer or reservation.recognises(identity, chaddr))
         )
 
-    def oldest_offer(self, scope: int) -> Lease | None:
+    def oldest_offer(self, scope: ScopeNumber) -> Lease | None:
         """Return the offer in a subnet that has waited longest for its REQUEST."""
         for address in self._subnets[scope].offers:
             return self.at(address)
         return None
 
-    def taken_by(self, chaddr: bytes, scope: int = 0) -> int:
+    def taken_by(self, chaddr: bytes, scope: ScopeNumber = HOME_SCOPE) -> int:
         """Return how many addresses of a subnet are offered to, leased to or retained for this hardware address."""
         return self._subnets[scope].clients.count(chaddr)
 
-    def has_served(self, chaddr: bytes, scope: int) -> bool:
+    def has_served(self, chaddr: bytes, scope: ScopeNumber) -> bool:
         """Return whether a hardware address has or had a lease."""
         return self._subnets[scope].clients.has_served(chaddr) or chaddr in self._former
 
-    def eviction_candidate(self, scope: int, chaddr: bytes = b"") -> Lease | None:
+    def eviction_candidate(self, scope: ScopeNumber, chaddr: bytes = b"") -> Lease | None:
         """Return the least recently used binding of a MAC with several; without ``chaddr``, of any MAC with many."""
         clients = self._subnets[scope].clients
         mac = chaddr or clients.overused_mac()
@@ -312,7 +312,7 @@ class LeaseTable(FreeAddresses):
         """Mark a lease as recently used, because its address answered a probe."""
         self._subnet_at(lease.address).clients.bound(lease)
 
-    def oldest_quarantined(self, scope: int, now: float) -> Lease | None:
+    def oldest_quarantined(self, scope: ScopeNumber, now: float) -> Lease | None:
         """Return the oldest quarantined binding of a scope that may be probed again."""
         address = self._subnets[scope].oldest_quarantined(now)
         return self.at(address) if address is not None else None

@@ -6,7 +6,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from .client_index import ClientIndex
 
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
@@ -33,7 +33,7 @@ class SubnetLeases:
         "with_free",
     )
 
-    def __init__(self, scope: int) -> None:
+    def __init__(self, scope: ScopeNumber) -> None:
         self.scope = scope
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0

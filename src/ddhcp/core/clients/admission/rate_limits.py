@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...state.component import Component, State
 from ...state.limits import RateLimiter
 from ..exchange import Exchange
@@ -27,7 +28,7 @@ class RateLimits(Component):
         self._request_rate = RateLimiter(per_s, burst, limits.total_discover_per_s, limits.total_discover_burst)
         self._inform_rate = RateLimiter(per_s, burst, INFORMS_PER_S, INFORM_BURST)
 
-    def is_known(self, chaddr: bytes, scope: int) -> bool:
+    def is_known(self, chaddr: bytes, scope: ScopeNumber) -> bool:
         """Return whether a hardware address has or had a lease in a scope."""
         return self._leases.has_served(chaddr, scope)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...bindings.granting import OFFER_LIFETIME_S, Granting
 from ...bindings.termination import Termination
 from ...state.component import Component, State
@@ -46,7 +47,7 @@ class AddressSearch(Component):
             address = self._reclaim_idle(exchange, b"", now, then)
         return address if address is not None else self._reclaim_quarantined(exchange, now, then)
 
-    def _recycle(self, scope: int, now: float) -> int | None:
+    def _recycle(self, scope: ScopeNumber, now: float) -> int | None:
         """Reclaim the oldest offer if it is stale, so that a DISCOVER flood cannot exhaust the pool."""
         oldest = self._leases.oldest_offer(scope)
         if oldest is None or not self._is_stale(oldest, now) or self._conflicts.is_awaited(oldest.address):

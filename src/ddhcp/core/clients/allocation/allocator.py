@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...authority.authority import Authority
 from ...authority.states import RIVAL_CLAIM
 from ...bindings.eligibility import OFFER, Eligibility
@@ -97,7 +98,7 @@ class Allocator(Component):
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)
 
-    def ensure_supply(self, scope: int, now: float) -> None:
+    def ensure_supply(self, scope: ScopeNumber, now: float) -> None:
         """Probe a scope's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(scope, now)
         self._claimer.ensure_supply(now, scope)

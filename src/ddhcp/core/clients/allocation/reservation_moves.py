@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import HOME_SCOPE
 from ...ownership.block_claiming import BlockClaimer
 from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
@@ -49,7 +50,7 @@ class ReservationMoves(Component):
         if exchange.request.ciaddr and lease is not None and lease.state in HELD:
             return False  # another interface of the same host uses it
         discover = Exchange(exchange.request, exchange.policy, exchange.key)
-        discover.scope = self._leases.plan.scope_at(reserved) or 0  # its address may be from a class's range
+        discover.scope = self._leases.plan.scope_at(reserved) or HOME_SCOPE  # its address may be from a class's range
         if self._allocator.is_grantable(discover, reserved, now):
             is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
             return is_unused is None or (is_unused and self.move(exchange, address, now))

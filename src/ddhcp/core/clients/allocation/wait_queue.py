@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...formatting import mac_text
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
@@ -56,7 +57,7 @@ class WaitQueue(Component):
         self._exchanges = exchanges
         self._replies = replies
         # By scope and kind of client; by identity.
-        self._queues: dict[tuple[int, int], dict[bytes, _Client]] = {}
+        self._queues: dict[tuple[ScopeNumber, int], dict[bytes, _Client]] = {}
         self._borrow_at = math.inf
         self._borrow_every_s = BORROW_EVERY_S
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ....dhcp import Message
 from ....dhcp import constants as c
+from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
@@ -21,12 +22,12 @@ class _Identifiers:
 
     def __init__(self) -> None:
         self._anywhere: dict[bytes, int] = {}
-        self._by_scope: dict[tuple[int, bytes], int] = {}
+        self._by_scope: dict[tuple[ScopeNumber, bytes], int] = {}
 
     def __bool__(self) -> bool:
         return bool(self._anywhere or self._by_scope)
 
-    def add(self, identifier: bytes, number: int, scope: int | None) -> None:
+    def add(self, identifier: bytes, number: int, scope: ScopeNumber | None) -> None:
         """Index a reservation. ``scope``: the scope of its address, None if it has no address."""
         if scope is None:
             self._anywhere[identifier] = number
@@ -34,11 +35,11 @@ class _Identifiers:
             self._anywhere.setdefault(identifier, number)
             self._by_scope[scope, identifier] = number
 
-    def add_in(self, identifier: bytes, number: int, scope: int) -> None:
+    def add_in(self, identifier: bytes, number: int, scope: ScopeNumber) -> None:
         """Add a reservation that applies in one subnet only."""
         self._by_scope.setdefault((scope, identifier), number)
 
-    def find(self, identifier: bytes, scope: int) -> int | None:
+    def find(self, identifier: bytes, scope: ScopeNumber) -> int | None:
         return self._by_scope.get((scope, identifier), self._anywhere.get(identifier))
 
 
@@ -46,7 +47,7 @@ class ReservationIndex:
     """Indexes reservations by all client identifiers. ``scope_at`` maps an address to its subnet."""
 
     def __init__(
-        self, reservations: Sequence[Reservation], scope_at: Callable[[int], int | None] = lambda _: 0
+        self, reservations: Sequence[Reservation], scope_at: Callable[[int], ScopeNumber | None] = lambda _: HOME_SCOPE
     ) -> None:
         self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
         self._by_duid, self._by_name = _Identifiers(), _Identifiers()
@@ -68,7 +69,9 @@ class ReservationIndex:
                         if subnet is not None:
                             index.add_in(identifier, number, subnet)
 
-    def of(self, request: Message, scope: int = 0, relay: Mapping[int, bytes] | None = None) -> int | None:
+    def of(
+        self, request: Message, scope: ScopeNumber = HOME_SCOPE, relay: Mapping[int, bytes] | None = None
+    ) -> int | None:
         """Return the number of the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
         found = self._by_mac.find(request.chaddr[:_MAC_SIZE], scope)
         if found is None and self._by_client_id:

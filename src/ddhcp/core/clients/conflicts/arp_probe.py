@@ -6,6 +6,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...events import AddressProbed
 from ...policy import Probe
 from ...safeguards import Safeguard
@@ -47,7 +48,7 @@ class ArpProbes(Component):
         self._in_progress: dict[int, _Probe] = {}
         self._timeouts: Timers[int] = Timers()
         self._results: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
-        self.links: Mapping[int, tuple[str, ...]] = {}
+        self.links: Mapping[ScopeNumber, tuple[str, ...]] = {}
         self.configure()
 
     def configure(self) -> None:
@@ -60,11 +61,11 @@ class ArpProbes(Component):
     def __len__(self) -> int:
         return len(self._in_progress)
 
-    def can_probe_scope(self, scope: int) -> bool:
+    def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP now."""
         return self._is_enabled and bool(self.links.get(scope)) and len(self._in_progress) < MAX_PROBES
 
-    def can_ping_scope(self, scope: int) -> bool:
+    def can_ping_scope(self, scope: ScopeNumber) -> bool:
         """Return whether a scope is behind a relay, and its addresses can be probed by ICMP echo now."""
         return self._is_enabled and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
 
@@ -94,7 +95,7 @@ class ArpProbes(Component):
         pending = self._in_progress.get(address)
         return pending is not None and any(pending.then)
 
-    def probe(self, address: int, scope: int, now: float, then: Callback, client: bytes) -> None:
+    def probe(self, address: int, scope: ScopeNumber, now: float, then: Callback, client: bytes) -> None:
         """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts.
 
         If the rate limit would delay the probe too long, nothing happens until the client retransmits.
@@ -105,11 +106,11 @@ class ArpProbes(Component):
             return
         (pending or self._start(address, scope, now, is_idle=False)).then[client] = then
 
-    def probe_ahead(self, address: int, scope: int, now: float, then: Callback, *, is_idle: bool) -> None:
+    def probe_ahead(self, address: int, scope: ScopeNumber, now: float, then: Callback, *, is_idle: bool) -> None:
         """Probe an address for which no client waits, then call ``then``. ``is_idle``: no client caused this."""
         (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).then[b""] = then
 
-    def recheck(self, address: int, scope: int, now: float) -> None:
+    def recheck(self, address: int, scope: ScopeNumber, now: float) -> None:
         """Ask for an address without waiting, so that any answer is a late one."""
         self._enqueue(address, scope, is_idle=False)
         self._send(now)
@@ -118,13 +119,13 @@ class ArpProbes(Component):
         """Return whether a probe of ``address`` is queued or has yet to time out."""
         return address in self._in_progress
 
-    def _start(self, address: int, scope: int, now: float, *, is_idle: bool) -> _Probe:
+    def _start(self, address: int, scope: ScopeNumber, now: float, *, is_idle: bool) -> _Probe:
         pending = self._in_progress[address] = _Probe(self._enqueue(address, scope, is_idle=is_idle))
         self._results.pop(address, None)
         self._send(now)
         return pending
 
-    def _enqueue(self, address: int, scope: int, *, is_idle: bool) -> int:
+    def _enqueue(self, address: int, scope: ScopeNumber, *, is_idle: bool) -> int:
         self._context.count("dhcp.probes")
         links = self.links.get(scope) or (ROUTED,)
         for link in links:

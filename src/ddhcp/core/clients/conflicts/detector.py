@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ....primitives.identifiers import ScopeNumber
 from ...bindings.termination import Termination
 from ...events import AddressProbed
 from ...policy import Probe
@@ -40,7 +41,7 @@ class ConflictDetector(Component):
         self._probes.configure()
         self._probed.configure()
 
-    def set_links(self, links: Mapping[int, tuple[str, ...]]) -> None:
+    def set_links(self, links: Mapping[ScopeNumber, tuple[str, ...]]) -> None:
         """Set the client links on which each scope is probed by ARP."""
         self._probes.links = links
 
@@ -163,7 +164,7 @@ class ConflictDetector(Component):
         is_probed = self.can_probe(exchange) or (exchange.request.giaddr and self._probes.can_ping_scope(scope))
         return self._probed.take(exchange.key, scope, now) if is_probed else None
 
-    def probe_ahead(self, scope: int, now: float) -> None:
+    def probe_ahead(self, scope: ScopeNumber, now: float) -> None:
         """Probe free addresses of a scope for conflicts in advance, if few probed ones are left."""
         self._probed.fill(scope, now)
 

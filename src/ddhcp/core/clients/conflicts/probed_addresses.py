@@ -11,6 +11,7 @@ from collections import OrderedDict
 from functools import partial
 from typing import Final
 
+from ....primitives.identifiers import ScopeNumber
 from ...bindings.termination import Termination
 from ...policy import Probe
 from ...state.component import Component, State
@@ -53,11 +54,11 @@ class ProbedAddresses(Component):
         super().__init__(state)
         self._arp_probes = arp_probes
         self._termination = termination
-        self._stocks: dict[int, _Stock] = {}
-        self._short: OrderedDict[int, None] = OrderedDict()  # attached scopes that may need topping up, in turn
+        self._stocks: dict[ScopeNumber, _Stock] = {}
+        self._short: OrderedDict[ScopeNumber, None] = OrderedDict()  # attached scopes that may need topping up, in turn
         self._top_up_at = -math.inf
-        self._next_batch: Timers[int] = Timers()
-        self._expiries: Timers[int] = Timers()
+        self._next_batch: Timers[ScopeNumber] = Timers()
+        self._expiries: Timers[ScopeNumber] = Timers()
 
     def configure(self) -> None:
         """Discard the pre-probed addresses, because the address ranges or the conflict policy may have changed."""
@@ -67,13 +68,13 @@ class ProbedAddresses(Component):
         self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
         self._min_stock = min(MAX_BURST, max(MIN_STOCK, self._context.config.spare_leases))
 
-    def _stock(self, scope: int) -> _Stock:
+    def _stock(self, scope: ScopeNumber) -> _Stock:
         stock = self._stocks.get(scope)
         if stock is None:
             stock = self._stocks[scope] = _Stock()
         return stock
 
-    def take(self, client: bytes, scope: int, now: float) -> int | None:
+    def take(self, client: bytes, scope: ScopeNumber, now: float) -> int | None:
         """Return a probed address for a new client, None if none is ready.
 
         A hash of the client selects it from a small stock, so that a server without its store tends to repeat itself.
@@ -99,13 +100,13 @@ class ProbedAddresses(Component):
                 return address
         return None
 
-    def charge(self, scope: int) -> None:
+    def charge(self, scope: ScopeNumber) -> None:
         """Deduct a probe for which a client waits from those that it has earned."""
         stock = self._stocks.get(scope)
         if stock is not None and stock.credit:
             stock.credit -= 1
 
-    def fill(self, scope: int, now: float) -> None:
+    def fill(self, scope: ScopeNumber, now: float) -> None:
         """Probe more free addresses for conflicts if a scope has few pre-probed ones left."""
         if not self._is_enabled:
             return
@@ -119,7 +120,7 @@ class ProbedAddresses(Component):
             self._short[scope] = None
             self._top_up_at = max(self._top_up_at, now)
 
-    def _spend_credit(self, stock: _Stock, scope: int, now: float) -> None:
+    def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
         count = min(BATCH, stock.credit, wanted - len(stock))
         if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the stock
@@ -133,7 +134,7 @@ class ProbedAddresses(Component):
         if sent == room:
             self._next_batch.set(scope, probes.sender.room_at())
 
-    def _probe_some(self, stock: _Stock, scope: int, count: int, now: float, *, is_idle: bool) -> int:
+    def _probe_some(self, stock: _Stock, scope: ScopeNumber, count: int, now: float, *, is_idle: bool) -> int:
         addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
@@ -149,7 +150,7 @@ class ProbedAddresses(Component):
         if is_short and self._probe_some(stock, scope, 1, now, is_idle=True):
             self.fill(scope, now)
 
-    def _on_probed(self, stock: _Stock, scope: int, address: int, now: float) -> None:
+    def _on_probed(self, stock: _Stock, scope: ScopeNumber, address: int, now: float) -> None:
         if stock is not self._stocks.get(scope):
             return  # configured anew meanwhile
         responder_mac = self._arp_probes.responder(address, now)
@@ -163,7 +164,7 @@ class ProbedAddresses(Component):
             self._termination.note_unused(address)
             self._expire_by(scope, now + REPROBE_S)
 
-    def found_in_use(self, address: int, scope: int, responder_mac: bytes, now: float) -> None:
+    def found_in_use(self, address: int, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
         """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
         stock = self._stock(scope)
         stock.ready.pop(address, None)
@@ -182,11 +183,11 @@ class ProbedAddresses(Component):
             self._expire_by(scope, now + REPROBE_S)
         self.fill(scope, now)
 
-    def _expire_by(self, scope: int, at: float) -> None:
+    def _expire_by(self, scope: ScopeNumber, at: float) -> None:
         if scope not in self._expiries:
             self._expiries.set(scope, at)
 
-    def _expire(self, scope: int, now: float) -> None:
+    def _expire(self, scope: ScopeNumber, now: float) -> None:
         stock = self._stock(scope)
         stock.known -= stock.answered
         stock.answered.clear()

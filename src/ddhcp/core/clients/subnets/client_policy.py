@@ -9,6 +9,7 @@ from typing import Final
 
 from ....dhcp import Message, OptionSet, option_name, suboptions
 from ....dhcp import constants as c
+from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ...events import ClientLink
 from ...policy import (
     DEFAULT_MIN_LEASE_S,
@@ -50,7 +51,7 @@ class ClientPolicy:
     """
 
     link: ClientLink
-    scope: int
+    scope: ScopeNumber
     network: Network
     source: int
     server_id: int
@@ -124,7 +125,7 @@ class PolicyResolver(Component):
         self._known.clear()
         self.subnets.set_links(self.links.values())
         self._is_plain = self._has_no_rules and all(self.subnets.on_links.values())
-        self._plain = {name: self._make(link, 0, None, ()) for name, link in self.links.items()}
+        self._plain = {name: self._make(link, HOME_SCOPE, None, ()) for name, link in self.links.items()}
         for view in self.networks():
             self._warn_missing_options(view)
 
@@ -190,7 +191,7 @@ class PolicyResolver(Component):
         request = Message(ciaddr=lease.address, chaddr=lease.chaddr, options=options)
         return None if network is None else self._resolve_in((network,), request, link)
 
-    def _resolve_in(self, networks: tuple[int, ...], request: Message, link: ClientLink) -> ClientPolicy | None:
+    def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy | None:
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
         host = reserved = None
         if self._hosts is not None:
@@ -213,7 +214,7 @@ class PolicyResolver(Component):
             policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
         return policy
 
-    def _reserved(self, host: int | None, network: int) -> int | None:
+    def _reserved(self, host: int | None, network: ScopeNumber) -> int | None:
         """Return the reserved address of a host, if it is in this subnet."""
         address = self._policy.reservations[host].address if host is not None else None
         return address if address is not None and self._plan.network_at(address) == network else None
@@ -227,7 +228,7 @@ class PolicyResolver(Component):
     def options(self, link: ClientLink | None) -> dict[int, bytes]:
         """Return the configured and derived options for the first subnet of a link."""
         networks = self.subnets.on_links[link.name] if link is not None else ()
-        return self.subnet_options(link, networks[0] if networks else 0)
+        return self.subnet_options(link, networks[0] if networks else HOME_SCOPE)
 
     def networks(self) -> list[NetworkView]:
         """Return the networks on the client links with their options."""
@@ -238,12 +239,12 @@ class PolicyResolver(Component):
                 found.append(NetworkView(link.name, str(network), self._options(link, scope, network)))
         return found
 
-    def _is_in_subnet_of(self, address: int, scope: int) -> bool:
+    def _is_in_subnet_of(self, address: int, scope: ScopeNumber) -> bool:
         """Return whether an address is in a scope or in another of its subnet, such as a class's range."""
         found, scopes = self._plan.scope_at(address), self._plan.scopes
         return found is not None and scopes[found].network == scopes[scope].network
 
-    def _network(self, link: ClientLink | None, scope: int) -> Network:
+    def _network(self, link: ClientLink | None, scope: ScopeNumber) -> Network:
         """Return a scope's subnet, or the link's network if that contains the pool."""
         network = self._plan.network_of(scope)
         if link is not None and self._plan.subnet(scope) is None:
@@ -252,11 +253,11 @@ class PolicyResolver(Component):
                     return network_of(address, prefix_len)
         return network
 
-    def subnet_options(self, link: ClientLink | None, scope: int) -> dict[int, bytes]:
+    def subnet_options(self, link: ClientLink | None, scope: ScopeNumber) -> dict[int, bytes]:
         """Return the options of a scope's clients before classes and reservations apply."""
         return _given(self._options(link, scope, self._network(link, scope)))
 
-    def _options(self, link: ClientLink | None, scope: int, network: Network) -> dict[int, GivenOption]:
+    def _options(self, link: ClientLink | None, scope: ScopeNumber, network: Network) -> dict[int, GivenOption]:
         is_only_one = self._has_one_network or self._has_off_link_router()
         return network_options(network, link, self._plan.subnet(scope), self.node_options, is_only_one=is_only_one)
 
@@ -270,7 +271,7 @@ class PolicyResolver(Component):
         return not any(plan.scope_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
 
     def _make(
-        self, link: ClientLink, scope: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]
+        self, link: ClientLink, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
     ) -> ClientPolicy:
         subnet = self._plan.subnet(scope)
         network = self._network(link, scope)

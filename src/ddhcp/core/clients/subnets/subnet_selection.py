@@ -7,6 +7,7 @@ from typing import Final
 
 from ....dhcp import Message, binding_identity
 from ....dhcp import constants as c
+from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ...address_set import AddressSet
 from ...events import ClientLink
 from ...policy import Network, Policy, network_of
@@ -35,14 +36,15 @@ class SubnetSelector(Component):
         policy = self._policy = self._context.config.policy
         plan = self._plan = self._leases.plan
         self.classes = Classifier(policy.classes)
-        self.on_links: dict[str, tuple[int, ...]] = {}
-        self._local: set[int] = set()
+        self.on_links: dict[str, tuple[ScopeNumber, ...]] = {}
+        self._local: set[ScopeNumber] = set()
         self._only = [self.classes.of(scope.only) for scope in plan.scopes]
-        self._scopes = {at: plan.scopes_of(at) for at, scope in enumerate(plan.scopes) if scope.network == at}
-        self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(0))
-        self._by_interface: dict[str, list[int]] = {}
-        self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
-        for at, subnet in enumerate(policy.subnets, 1):
+        self._scopes = {at: plan.scopes_of(at) for at in plan.scope_numbers if plan.scopes[at].network == at}
+        self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(HOME_SCOPE))
+        self._by_interface: dict[str, list[ScopeNumber]] = {}
+        self._by_relay: dict[int, dict[int, list[ScopeNumber]]] = {}  # by host bits, then by prefix
+        for number, subnet in enumerate(policy.subnets, 1):
+            at = ScopeNumber(number)
             self._by_interface.setdefault(subnet.interface, []).append(at)
             for relay in subnet.relays:
                 self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(at)
@@ -57,17 +59,17 @@ class SubnetSelector(Component):
         self.on_links = {link.name: self._on_link(link, is_any_in_prefix=is_any_in_prefix) for link in links}
         self._local = {network for networks in self.on_links.values() for network in networks}
 
-    def _on_link(self, link: ClientLink, *, is_any_in_prefix: bool) -> tuple[int, ...]:
+    def _on_link(self, link: ClientLink, *, is_any_in_prefix: bool) -> tuple[ScopeNumber, ...]:
         plan = self._plan
-        by_address = [plan.network_at(address) or 0 for address, _ in link.addresses]
+        by_address = [plan.network_at(address) or HOME_SCOPE for address, _ in link.addresses]
         found = tuple(sorted({*by_address, *self._by_interface.get(link.name, ())} - {0}))
         if not self._has_rest or any(_overlap(plan.network_of(at), plan.prefix) for at in found):
             return found
         if found:
             is_beside = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
-            return (*found, 0) if is_beside else found
+            return (*found, HOME_SCOPE) if is_beside else found
         may_be_anywhere = plan.scope_count == 1 and not is_any_in_prefix  # as with the classic daemon
-        return (0,) if may_be_anywhere or self._is_in_prefix(link) else ()
+        return (HOME_SCOPE,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
         """Return whether clients of the pool's prefix outside all subnets (scope 0) may be on a link."""
@@ -80,32 +82,32 @@ class SubnetSelector(Component):
         """Return whether a relay agent is configured."""
         if giaddr not in self._relays:
             return False
-        network = self._plan.network_of(self._plan.scope_at(giaddr) or 0)
+        network = self._plan.network_of(self._plan.scope_at(giaddr) or HOME_SCOPE)
         return network.prefix_len >= UNNUMBERED or giaddr not in (network.prefix, network.last)
 
-    def _behind(self, giaddr: int) -> tuple[int, ...]:
-        found: list[int] = []
+    def _behind(self, giaddr: int) -> tuple[ScopeNumber, ...]:
+        found: list[ScopeNumber] = []
         for bits, subnets in self._by_relay.items():
             found += subnets.get(giaddr >> bits << bits, ())
         return tuple(sorted(set(found)))
 
-    def _is_relayed(self, network: int) -> bool:
+    def _is_relayed(self, network: ScopeNumber) -> bool:
         """Return whether all clients of a subnet are behind relays."""
         subnet = self._plan.subnet(network)
         return bool(self._policy.relays or (subnet is not None and subnet.relays)) and network not in self._local
 
-    def served(self) -> frozenset[int]:
+    def served(self) -> frozenset[ScopeNumber]:
         """Return the subnets in which this node can have clients now."""
         return frozenset([*self._local, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
 
-    def scopes_near(self, link: str, giaddr: int) -> list[int]:
+    def scopes_near(self, link: str, giaddr: int) -> list[ScopeNumber]:
         """Return the scopes of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
-            networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
+            networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or HOME_SCOPE,)
         return [scope for network in networks for scope in self._scopes[network]]
 
-    def networks(self, request: Message, link: ClientLink, is_unicast: bool = True) -> tuple[int, ...]:
+    def networks(self, request: Message, link: ClientLink, is_unicast: bool = True) -> tuple[ScopeNumber, ...]:
         """Return a client's candidate subnets, by link or subnet selection (RFC 3527, 3011), giaddr or interface."""
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
@@ -113,7 +115,7 @@ class SubnetSelector(Component):
             selected = request.link_selection or selected
             if selected is None:
                 if plan.scope_count == 1 and self._has_rest:
-                    return (0,)
+                    return (HOME_SCOPE,)
                 if behind := self._behind(request.giaddr):
                     return behind
                 selected = request.giaddr
@@ -127,7 +129,9 @@ class SubnetSelector(Component):
                 return (network,)
         return self.on_links[link.name]
 
-    def scope(self, request: Message, networks: tuple[int, ...], memberships: int, reserved: int | None) -> int | None:
+    def scope(
+        self, request: Message, networks: tuple[ScopeNumber, ...], memberships: int, reserved: int | None
+    ) -> ScopeNumber | None:
         """Return the scope to allocate a client's address from, or None. ``reserved``: its reserved address."""
         plan = self._plan
         scopes = [
@@ -169,7 +173,7 @@ class SubnetSelector(Component):
         to_come = (scope for scope in scopes if scope not in self._demand.full)
         return next(ready, next(to_come, scopes[0]))
 
-    def _is_worth_waiting(self, scope: int) -> bool:
+    def _is_worth_waiting(self, scope: ScopeNumber) -> bool:
         """Return whether a class's address range has room, so that its clients wait rather than use another range."""
         return self._plan.scopes[scope].network != scope and scope not in self._demand.full
 
