@@ -130,7 +130,11 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
     """Say what the absence of a peer means for clients, and what the operator can do."""
     name = quote(label(peer))
     if peer.phase == states.PEER_STOPPED.name:
-        return f"{_MEANINGS[peer.phase]} Start it again, or run `ddhcpctl retire {name}` if it will not return."
+        kept = f" If it will stay off, `ddhcpctl peer-down {name}` takes over the free addresses that it has kept."
+        return (
+            f"{_MEANINGS[peer.phase]} Start it again, or run `ddhcpctl retire {name}` if it will not return."
+            f"{kept if view.is_strict else ''}"
+        )
     if view.has_resigned and view.is_strict:
         return (
             "This node was stopped before it, so it prolongs no lease from that time, and has few free addresses. "
