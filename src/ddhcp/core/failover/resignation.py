@@ -37,6 +37,8 @@ class Resignation(Component):
         """Give the partners what they need to serve alone, at the start of a shutdown."""
         self._is_prepared = self._is_possible()
         if self._is_prepared:
+            # A partner that has just died or fallen silent must be noticed, or this node would wait for it on return.
+            self._replica_sets.resend_all()
             self._publisher.report_expiries(now)
             if self._context.is_strict:  # otherwise the partners take the free addresses when they need them
                 self._balancer.hand_over(now)

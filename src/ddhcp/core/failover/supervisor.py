@@ -78,10 +78,10 @@ class Supervisor(Component):
             # A running member waits for itself, and would not use the addresses that this node passed to it.
             for node in [x for x in replicas.members if x == SELF or not replicas.has_live(x)]:
                 sets.clear(replicas, node)
-            sets.to_send[replicas.index] = None
             sets.cover(replicas)
             sets.unfence(replicas)
             self._own_blocks.lift(replicas.index, now)
+        sets.resend_all()
         self.review_all()
 
     # --- stopping ---------------------------------------------------------------------------------

@@ -259,6 +259,10 @@ class ReplicaSets:
         self.merge(replicas, (member,), 0.0)
         self.to_send[replicas.index] = None
 
+    def resend_all(self) -> None:
+        """Have all replica sets sent to their members."""
+        self.to_send.update(dict.fromkeys(self._sets))
+
     def merge(self, replicas: ReplicaSet, members: Iterable[StoredMember], delay_s: float = 2 * TRANSIT_S) -> None:
         """Merge member entries into a replica set. Any change but an activation begins a comparison of leases.
 
