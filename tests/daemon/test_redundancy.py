@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from argparse import Namespace
+from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
@@ -15,9 +16,10 @@ from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.settings import failover
 from ddhcp.settings.value_types import BadValue
+from ddhcp.sim.disk import Disk
 from ddhcp.swarm import SwarmCodec
 from support.segment import discover, request
-from support.virtual_lan import VirtualLan, mac
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm
 
 PEER = "fe80::2"
@@ -158,3 +160,105 @@ def test_status_shows_the_lease_time_cap_while_a_classic_node_is_present(capsys:
 
     lan.keep_renewing(clients, 2 * day_s)
     assert (lan.renew(clients, at=0), displayed()) == ({day_s}, (None, ["0.0"], []))
+
+
+def pair(**settings: object) -> VirtualLan:
+    lan = VirtualLan(**settings)
+    lan.arrive(4)
+    return lan
+
+
+def stop(lan: VirtualLan) -> None:
+    lan.stop(1)
+
+
+def kill(lan: VirtualLan) -> None:
+    lan.kill(1)
+    lan.run_for(30)  # until it has missed its own heartbeat too
+
+
+def cut_the_cable(lan: VirtualLan) -> None:
+    lan.partition(splits_lan=False)
+    lan.run_for(80)
+
+
+def declare_down(lan: VirtualLan) -> None:
+    kill(lan)
+    Host(lan, 0).ask("peer-down", node=PEER)
+
+
+def return_alone(lan: VirtualLan) -> None:
+    lan.stopped.update((0, 1))
+    lan.run_for(1000)
+    lan.start(0)
+
+
+def lose_the_disk(lan: VirtualLan) -> None:
+    lan.restart(0, Disk())
+    lan.run_for(15)
+
+
+PEER_DOWN, END_WAIT = f"ddhcpctl peer-down {PEER}", "ddhcpctl end-wait"
+
+
+@pytest.mark.parametrize(
+    ("outage", "mode", "phase", "meaning", "ends_s", "command"),
+    [
+        (lambda lan: None, None, "normal", "replicated", None, None),
+        (stop, None, "stopped", "serves all clients", None, None),
+        (stop, NEVER, "stopped", "serves all clients", None, PEER_DOWN),
+        (kill, None, "interrupted", "only this node's free addresses", 2 * LEASE_S, PEER_DOWN),
+        (kill, NEVER, "interrupted", "only this node's free addresses", None, PEER_DOWN),
+        (cut_the_cable, NEVER, "interrupted", "only this node's free addresses", None, None),
+        (declare_down, None, "partner-down", "takes over", 600, END_WAIT),
+        (return_alone, None, "unconfirmed", "keep the address they name", 95, END_WAIT),
+        (lose_the_disk, None, "recovering", "lost lease records", 590, END_WAIT),
+    ],
+)
+def test_each_state_is_shown_with_its_meaning_its_end_and_its_command(
+    outage: Callable[[VirtualLan], None], mode: int | None, phase: str, meaning: str, ends_s: int | None,
+    command: str | None, capsys: pytest.CaptureFixture[str],
+) -> None:  # fmt: skip
+    lan = pair(peer_down_after_s=mode)
+    outage(lan)
+    host = Host(lan, 0)
+    status = commands.status(host, Namespace(json=False))["redundancy"]
+    (peer,), shown, metrics = status["peers"], " ".join(capsys.readouterr().out.split()), host.metrics()
+    assert (peer["phase"], peer["command"]) == (phase, command)
+    assert meaning in peer["meaning"]
+    assert peer["ends_s"] == (ends_s and pytest.approx(ends_s, abs=15))
+    assert status["wait_s"] == (peer["ends_s"] if command == END_WAIT else 0)
+    assert re.findall(r'^ddhcp_peer_phase{.*phase="([a-z-]+)"} 1', metrics, re.MULTILINE) == [phase]
+    assert f"ddhcp_wait_seconds {status['wait_s']}.0" in metrics
+    assert (f"{phase}: {peer['meaning']}" in shown) == (phase != "normal")
+    assert ("Ends in" in shown) == bool(ends_s)
+    assert (command or "") in shown
+
+
+@pytest.mark.parametrize("outage", [declare_down, return_alone, lose_the_disk])
+def test_end_wait_lets_a_node_serve_new_clients(outage: Callable[[VirtualLan], None]) -> None:
+    lan = pair()
+    outage(lan)
+    host = Host(lan, 0)
+    assert host.ask("end-wait")["ended_s"] > 60
+    lan.run_for(5)
+    assert (host.ask("status")["redundancy"]["wait_s"], host.ask("end-wait")["ended_s"]) == (0, 0)
+    assert not problem_names(host) & {"takeover-pending", "unconfirmed", "recovering"}
+    assert len(lan.arrive(10, at=0)) == 10
+
+
+def test_a_retired_peer_leaves_status_metrics_and_the_list_of_peers() -> None:
+    lan = pair()
+    with pytest.raises(RequestError, match="is up"):
+        Host(lan, 0).ask("retire", node=PEER)
+    kill(lan)
+    assert Host(lan, 0).ask("retire", node=PEER)["address"] == PEER
+    for wait_s in (1, 700, 1):
+        lan.run_for(wait_s)
+        host = Host(lan, 0)
+        assert (host.ask("status")["redundancy"]["peers"], host.ask("peers")["peers"]) == ([], [])
+        assert PEER not in host.metrics()
+        assert problem_names(host) <= {"takeover-pending"}
+        lan.start(0)
+    assert problem_names(Host(lan, 0)) == set()
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4

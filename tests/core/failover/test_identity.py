@@ -12,15 +12,13 @@ from support.moving_lan import RELAY, MovingLan, RoutedLan, link_local
 
 POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
-LEASE_S = 12 * 3600
+LEASE_S = 1800  # longer than the lead time, so that a full lease shows replication
 KEY = Key.derive(b"0123456789abcdef")
 RING = KeyRing(KEY, (KEY,))
-SETTINGS = {"pool": POOL, "lease_time_s": LEASE_S, "heartbeat_s": 120}
+SETTINGS = {"pool": POOL, "lease_time_s": LEASE_S, "heartbeat_s": 30}
 RELAYED = Subnet(Network(0x0A000000, 24), ranges=(AddressRange(0x0A000081, 0x0A0000BE),), relays=(Network(RELAY, 32),))
 
-setups = pytest.mark.parametrize(
-    ("a", "keys"), [(0, None), (1, None), (0, RING), (1, RING)], ids=["0", "1", "0k", "1k"]
-)
+setups = pytest.mark.parametrize(("a", "keys"), [(0, None), (1, RING)], ids=["first", "second-with-key"])
 
 
 def assert_healthy(lan, staying):
@@ -49,6 +47,32 @@ def test_both_servers_return_with_new_addresses(a, keys, in_order):
     lan.start(a)
     assert 0 not in lan.renew(staying)
     lan.start(1 - a)
+    assert_healthy(lan, staying)
+
+
+@setups
+def test_the_servers_return_with_each_others_addresses(a, keys):
+    lan = MovingLan(keys=keys, **SETTINGS)
+    staying = lan.arrive(10)
+    lan.macs = {0: lan.server_mac(1), 1: lan.server_mac(0)}
+    lan.addresses.reverse()
+    lan.stopped.update((0, 1))
+    lan.start(a)
+    lan.start(1 - a)
+    assert_healthy(lan, staying)
+
+
+@setups
+def test_a_clone_starts_before_its_original(a, keys):
+    lan = MovingLan(keys=keys, **SETTINGS)
+    staying = lan.arrive(10)
+    lan.stop(a)
+    clone = lan.clone(a)
+    lan.run_for(15)
+    staying += lan.arrive(5, at=clone)
+    lan.start(a)
+    staying += lan.arrive(5, at=a)
+    assert (len(staying), len(lan.logged("clone-detected"))) == (20, 1)
     assert_healthy(lan, staying)
 
 

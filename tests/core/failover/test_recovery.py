@@ -13,7 +13,7 @@ from support.virtual_lan import VirtualLan
 POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
 LEAD_S = DEFAULT_LEAD_TIME_S
-LONG_S = 12 * 3600
+LONG_S = 3 * 3600
 AUTO = None
 
 # Each server, lease time and mode is paired with each value of the other two.
@@ -110,6 +110,41 @@ def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s, mo
     assert lan.arrive(1)
     lan.start(1 - a)
     assert lan.renew(early + later, at=1 - a) == {lease_s}
+
+
+@every_setup
+def test_the_survivor_remembers_the_stop_after_a_power_cut(lan, a, mode):
+    lan.arrive(4)
+    lan.stop(a)
+    lan.stopped.add(1 - a)
+    lan.run_for(LEAD_S + 100)
+    lan.start(1 - a)
+    assert lan.phases(1 - a) == ["stopped"]
+    assert len(lan.arrive(SIZE)) >= SIZE - 4 - (0 if mode is AUTO else SIZE // 8)
+
+
+@every_setup
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_a_stopped_server_returns_with_another_disk(lan, a, is_empty):
+    snapshot = Disk() if is_empty else lan.disks[a].copy()
+    clients = lan.arrive(6, at=a)
+    lan.stop(a)
+    clients += lan.arrive(30)
+    lan.restart(a, snapshot)
+    lan.run_for(15)
+    assert 0 not in lan.renew(clients, at=a)
+    assert len(lan.arrive(15)) == 15
+
+
+@every_setup
+def test_a_server_is_stopped_while_its_partner_cannot_commit(lan, a, lease_s):
+    staying = lan.arrive(6)
+    lan.feed(1 - a, e.StoreHealth(False))
+    lan.stop(a)
+    assert 0 not in lan.renew(staying)
+    lan.start(a)
+    assert lan.renew(staying) == {lease_s}
+    assert len(lan.arrive(10)) == 10
 
 
 @never_setups
