@@ -69,6 +69,8 @@ class PeerDispatcher(Component):
             return
         if transport.is_checking or not self._components.strangers.can_read(data, source, now):
             return
+        if transport.routes and source == locator and transport.may_be_clone(source, now):
+            return
         if not self._unauthenticated.accepts_datagram(data, source, now):
             return
         for message, is_for_all in context.authenticator.incoming(data, source, is_multicast, now, locator):

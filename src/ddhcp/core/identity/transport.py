@@ -6,6 +6,7 @@ link look as they do in older versions. Otherwise, and on any route, an envelope
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
@@ -16,18 +17,20 @@ from .peer import MAX_PEERS
 
 MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
 LINK_PREFERRED_S: Final = 12.0  # a peer that was heard on the link this recently is not reached by a route
+RETURN_CHECK_S: Final = 1.0  # for two processes with one identity to find each other
 _LINK_LOCAL: Final = b"\xfe\x80"
 
 
 class Route:
     """A peer's present address, its node id, and when an authenticated message last came from there."""
 
-    __slots__ = ("heard_at", "locator", "node_id")
+    __slots__ = ("heard_at", "locator", "node_id", "returned_at")
 
     def __init__(self, locator: bytes, node_id: bytes, heard_at: float) -> None:
         self.locator = locator
         self.node_id = node_id
         self.heard_at = heard_at
+        self.returned_at = -math.inf  # when its first address, which it had left, began to send again
 
 
 class Transport:
@@ -73,6 +76,19 @@ class Transport:
         if node is not None and route is not None and _is_classic(data) and data.startswith(route.node_id):
             return node
         return NodeIdentity(source)
+
+    def may_be_clone(self, node: NodeIdentity, now: float) -> bool:
+        """Return whether to ignore a datagram from a peer's first address, because the peer is known at another.
+
+        A copy of a stopped node takes over its identity; the original starts at its stored address, and so does not
+        check for a clone. Its replication messages would pass for those of a node that has lost records.
+        """
+        route = self.routes.get(node)
+        if route is None or route.locator == node or self.is_routed(route.locator):
+            return False
+        if now > route.returned_at + LINK_PREFERRED_S:
+            route.returned_at = now
+        return now < route.returned_at + RETURN_CHECK_S
 
     def wrap(self, data: bytes, locator: bytes = _LINK_LOCAL, *, is_multicast: bool = False) -> bytes:
         """Return a datagram as it is sent to an address. Classic nodes must be able to read classic messages."""
