@@ -143,7 +143,7 @@ class AddressBalancer(Component):
             if passed < count:
                 self._retry_later(scope, now)
 
-    def _retry_later(self, scope: int, now: float) -> None:
+    def _retry_later(self, scope: ScopeNumber, now: float) -> None:
         self._retry[scope], self._retry_at = None, min(self._retry_at, now + RETRY_S)
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
