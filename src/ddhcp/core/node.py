@@ -114,7 +114,7 @@ class Node:
         elif event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
             components.strangers.on_beacon(event, now)
-        else:
+        elif components.absences.admits_client(now):
             self._server.receive(event, now)
         components.settle(now)
         components.directory.note(self._context.effects, now)

@@ -169,7 +169,7 @@ class Components(State):
         self.supervisor = Supervisor(
             self, own_blocks, channels, authority, agreement, selector, claim_takeover, takeover, balancer
         )
-        self.absences = Absences(self, ownership, channels, data_loss, self.supervisor)
+        self.absences = Absences(self, self.discovery, ownership, channels, data_loss, self.supervisor)
         self.takeover = takeover
         self.resignation = Resignation(self, detector, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)

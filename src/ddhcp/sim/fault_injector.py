@@ -58,6 +58,7 @@ class FaultInjector:
         self._impairments: dict[int, Fault] = {}
         self._snapshots: dict[int, Disk] = {}
         self._replaced: dict[int, bytes] = {}  # by machine: the identity of the node that it ran before
+        self._retired: set[bytes] = set()
 
     def schedule(self, faults: list[Fault]) -> None:
         """Schedule the start of each simulated fault."""
@@ -201,14 +202,17 @@ class FaultInjector:
     def _clone(self, fault: Fault, number: int) -> None:
         clone, original = (self._simulation.ddhcp_hosts()[node] for node in fault.nodes)
         if not clone.is_up:
-            self._replaced[clone.number] = clone.identity
+            if clone.identity not in self._retired:
+                self._replaced[clone.number] = clone.identity
             self._simulation.replace_disk(clone.number, original.disk.copy())
             clone.copy_clock(original)
             clone.change_mac()
 
     def _retire(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes
-        self._simulation.retire(node, self._replaced.pop(node, self._simulation.hosts[node].identity))
+        identity = self._replaced.pop(node, self._simulation.hosts[node].identity)
+        self._retired.add(identity)
+        self._simulation.retire(node, identity)
 
     def _peer_down(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes

@@ -7,8 +7,10 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S, NEVER
+from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from support.virtual_lan import VirtualLan
+from support.watched_lan import WatchedLan
 
 POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
@@ -463,3 +465,31 @@ def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a
     lan.start(a)
     assert waits(lan, a) == 0
     assert fills_the_range(lan, 6)
+
+
+@auto_setups
+def test_a_server_that_was_unplugged_beyond_the_timer_meets_its_partner_before_it_offers(lan, a, lease_s):
+    lan.arrive(4)
+    lan.partition()
+    lan.run_for(4 * lease_s + 2 * LEAD_S)
+    lan.exchange(c.DISCOVER, 999, 1 - a)  # the partner has not been quiet
+    assert len(lan.arrive(SIZE - 5, 1 - a)) == SIZE - 5
+    lan.partition(False)
+    lan.arrive(3, a)
+    assert not lan.duplicates
+
+
+@pytest.mark.parametrize("kind", [c.DISCOVER, c.REQUEST])
+def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(kind):
+    lan = WatchedLan(pool=POOL)
+    lan.feed(1, e.Stop())
+    lan.run_for(10)
+    clients = lan.arrive(SIZE - 10)
+    lan.users = {address: client for client, address in lan.held.items()}
+    lan.stopped.add(0)
+    lan.restart(1)
+    lan.run_for(20)
+    for client in clients[::6]:
+        reply = lan.exchange(kind, 1000 + client, options=[(50, lan.held[client])])
+        assert reply is None or reply.yiaddr != lan.held[client]
+        assert lan.renew([client]) != {0}

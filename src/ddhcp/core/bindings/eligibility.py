@@ -148,14 +148,8 @@ class Eligibility(Component):
                 return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion) else misfit
 
         # 2. Authority. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about.
-        is_believed = False
-        if (
-            peer is None
-            and self._context.has_partner
-            and not (is_running and holder is not None and holder.state is LEASED)
-        ):
-            evidence = client.evidence(address, occasion)
-            is_believed = evidence < NOTHING and self._authority.believes(address, evidence, now)
+        is_leased = is_running and holder is not None and holder.state is LEASED
+        is_believed = self._context.has_partner and not is_leased and self._is_believed(client, address, occasion, now)
         if is_believed:
             pass  # a silent partner may have granted it
         elif self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
@@ -255,6 +249,15 @@ class Eligibility(Component):
         if reservation is not None:
             return None if reservation is client.reservation else Refusal.RESERVED_FOR_ANOTHER
         return None if plan.is_in_ranges(address) else Refusal.OUTSIDE_RANGES
+
+    def _is_believed(self, client: Applicant, address: int, occasion: Occasion, now: float) -> bool:
+        """Return whether a client gets the address that it names on its own word (rule 12)."""
+        evidence = NOTHING if client.peer is not None else client.evidence(address, occasion)
+        if evidence == NOTHING or not self._authority.believes(address, evidence, now):
+            return False
+        # Only the allocator may quarantine the address, so the probe's answer must count here.
+        responder = self._probes.responder(address, now)
+        return evidence > A_WISH or not responder or client.chaddr.startswith(responder)
 
     def is_left_to_partner(self, client: Applicant, address: int, occasion: Occasion) -> bool:
         """Return whether a running partner may have granted the address under another configuration.

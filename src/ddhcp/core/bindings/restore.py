@@ -99,6 +99,10 @@ class Restorer(Component):
             if not replicas.peers and not is_running:
                 continue
             for address in leases.recorded(replicas.index):
+                lease = leases.binding(address)
+                if is_running and lease is not None and lease.is_pending:
+                    lease.is_pending = False  # the original has it too
+                    self._publisher.save(address)
                 if leases.allocator(address) == SELF:
                     leases.set_version(address, leases.generation(address), former)
                     self._publisher.save(address)

@@ -109,9 +109,11 @@ class Termination(Component):
 
         The quarantine lasts at least until any lease of the address ends.
         """
-        if self._authority.node_for(address, now) != SELF:
-            return  # the address was transferred to a peer since the probe
         lease, client, until = self._leases.at(address), _NO_CHADDR, now
+        if self._authority.node_for(address, now) != SELF:  # transferred since the probe, or offered on belief
+            if lease is not None and lease.state is OFFERED:
+                self._leases.withdraw_offer(lease)
+            return
         if lease is not None:
             client = lease.chaddr if lease.state in ACTIVE else client
             until = max(now, lease.expires_at) if lease.state in HELD else now

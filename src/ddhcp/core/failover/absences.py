@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ..identity.peer import MISSED_BEACONS, Peer
+from ..membership.discovery import PeerDiscovery
 from ..ownership.ownership import Ownership
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
@@ -16,6 +17,7 @@ from .supervisor import Supervisor
 
 GRACE_S: Final = 110.0  # for a partner to boot too; with the clients' retransmissions, they wait two minutes at most
 MIN_NOTE_INTERVAL_S: Final = 5.0
+LOOKING_S: Final = 1.0  # for partners, after this node may have been unplugged
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 
 
@@ -23,20 +25,42 @@ class Absences(Component):
     """Decides how far this node distrusts its tables after an absence, and for how long."""
 
     def __init__(
-        self, state: State, ownership: Ownership, channels: Channels, data_loss: DataLoss, supervisor: Supervisor
-    ) -> None:
+        self, state: State, discovery: PeerDiscovery, ownership: Ownership, channels: Channels, data_loss: DataLoss,
+        supervisor: Supervisor,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._discovery = discovery
         self._ownership = ownership
         self._channels = channels
         self._data_loss = data_loss
         self._supervisor = supervisor
         self._returned_at = self._noted_at = -math.inf
+        self._client_heard_at = self._looking_until = -math.inf
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process. Called before every event."""
         if now > self._channels.deadline() + PAUSED_S:
             self.on_absence(Cause.PAUSE, now, now - self._channels.deadline())
             self._channels.run(now)
+
+    def admits_client(self, now: float) -> bool:
+        """Note a client's message. Returns False while this node first looks for its partners; the client retries.
+
+        This node is unplugged, and declares its partners down; they lease its free addresses; it is plugged in again,
+        and hears a client before the next heartbeat. Only the silence of the clients tells that from a dead partner.
+        """
+        context = self._context
+        if not context.has_partner:
+            return True
+        quiet_s, self._client_heard_at = now - max(self._client_heard_at, context.started_at), now
+        if quiet_s > context.down_after_s(context.lease_time_s) and any(
+            peer.is_down and not peer.has_resigned for peer in self._peers.partners.values()
+        ):
+            self._looking_until = now + LOOKING_S
+            self._discovery.discover_peers(now)
+        if now < self._looking_until:
+            context.count("dhcp.drop.looking-for-partners")
+        return now >= self._looking_until
 
     def on_absence(self, cause: Cause, now: float, absent_s: float = 0.0) -> None:
         """Stop allocating until the records are compared, and stop renewing too if this node was probably replaced."""

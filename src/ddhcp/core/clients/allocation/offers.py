@@ -81,13 +81,12 @@ class Offers(Component):
 
     def _on_probed(self, address: int, exchange: Exchange, now: float) -> None:
         lease = self._leases.at(address)
-        is_held = lease is not None and lease.state in ASSIGNED and exchange.owns(lease)
-        if not is_held or not self._allocator.is_grantable(exchange, address, now):
+        if lease is None or lease.state not in ASSIGNED or not exchange.owns(lease):
             return
-        if self._conflicts.confirm_offer(exchange, address, now):
-            self._committer.send_offer(exchange, address, now)
-        else:
+        if not self._conflicts.confirm_offer(exchange, address, now):
             self.offer_own(exchange, now)
+        elif self._allocator.is_grantable(exchange, address, now):
+            self._committer.send_offer(exchange, address, now)
 
     def wait(self, exchange: Exchange, now: float) -> None:
         """Queue a client until an address is available for it."""
