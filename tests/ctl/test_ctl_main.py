@@ -179,7 +179,10 @@ def test_runtime_dir_variable_disables_the_ddhcpd_fallback(
     monkeypatch.setattr(connection, "SYSTEM_DIRECTORY", tmp_path / "absent")
     monkeypatch.setattr(connection, "CLASSIC_SOCKET_PATH", daemon.path)
     assert ctl.main(["-b"]) == 2
-    assert f"no control socket at {tmp_path}/none/ddhcp.sock;" in capsys.readouterr().err
+    assert (
+        f"no daemon is running: no control socket at {tmp_path}/none/ddhcp.sock or {tmp_path}/none/*/"
+        in capsys.readouterr().err
+    )
 
 
 def test_fallback_to_the_ddhcpd_socket_is_reported(
@@ -260,7 +263,7 @@ def test_untrusted_file_at_the_ddhcpd_socket_path_is_ignored(
             monkeypatch.setattr("os.geteuid", lambda: 4242)
     monkeypatch.setattr(connection, "CLASSIC_SOCKET_PATH", path)
     assert ctl.main(["-b"]) == 2
-    assert f"no control socket at {tmp_path}/none;" in capsys.readouterr().err
+    assert f"no control socket at {tmp_path}/none or " in capsys.readouterr().err
 
 
 def test_stuck_daemon_times_out(tmp_path: Path) -> None:

@@ -496,9 +496,16 @@ def test_each_replication_state_has_its_headline(site: Site, page: Page) -> None
         expect(page.locator("#redundancy")).to_contain_text(detail)
         expect(page.locator("#redundancy-state")).to_have_text(headline)
     partner = {"name": "garage", "address": "fe80::2", "state": "down", "silent_s": 90, "partner": True}
-    partner |= {"phase": "partner-down", "meaning": "It was declared down.", "ends_s": 3600}
+    partner |= {
+        "phase": "partner-down",
+        "meaning": "It was declared down.",
+        "ends_s": 3600,
+        "at_end": "The takeover is",
+    }
     status["redundancy"]["peers"] = [partner]
-    expect(page.locator("#partners")).to_contain_text("garage: partner-down. It was declared down. Ends in 1h.")
+    expect(page.locator("#partners")).to_contain_text(
+        "garage: partner-down. It was declared down. The takeover is in 1h."
+    )
     submit(page, "Retire: garage")
     expect(page.locator("#change-error")).not_to_be_empty()  # the daemon does not know this peer
     expect(page.locator("#change-error")).not_to_contain_text("Not Found")

@@ -104,10 +104,11 @@ def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None
     )  # fmt: skip
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(edit, timeout=TIMEOUT_S).close()
 
-    again = first.run("ddhcp init --range 192.168.1.10-20")
+    again = first.run("ddhcp init --range 192.168.1.10-20 --http 127.0.0.1:8068")
     assert command in again.stdout
     assert "192.168.1.100-192.168.1.253" in again.stdout
     assert "Not applied again: --range" in again.stderr
+    assert "Not applied again: --http. Set http.listen in" in again.stderr
     second.run(f"ddhcp join {FIRST}", given=f"{command.split()[3]}\r\n")
 
     wait_for_replica(first)

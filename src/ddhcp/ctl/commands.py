@@ -300,13 +300,13 @@ def _run_and_report(
     if not options.json:
         from .formatting import safe
 
-        print(safe(text.format_map(found)))
+        print(safe(text.format_map(found | {"peer": found.get("name") or found.get("address")})))
     return found
 
 
 def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Declare a peer down, so that its free addresses can be taken over."""
-    done = "The peer at {address} is declared down."
+    done = "Peer {peer} is declared down."
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
         print(f"Its free addresses are taken over in {duration(wait_s)}, when its unknown leases have expired.")
@@ -316,9 +316,7 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Remove a server that will not return from all nodes."""
-    return _run_and_report(
-        daemon, options, "retire", "The peer at {address} is retired on all nodes.", node=options.node
-    )
+    return _run_and_report(daemon, options, "retire", "Peer {peer} is retired on all nodes.", node=options.node)
 
 
 def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -37,6 +37,8 @@ def change(daemon: Daemon, options: argparse.Namespace, command: str, **argument
         print_lines(f"Kept {reply['kept']} reserved or denied device(s): the file lists none. --prune removes them.")
     print_lines(*overrides(reply))
     print_lines(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
+    if reply.get("warning"):
+        print_lines(f"warning: {reply['warning']}")
     return reply
 
 

@@ -103,6 +103,9 @@ def _describe_socket_error(path: Path, error: OSError) -> str:
     match error:
         case FileNotFoundError() if os.geteuid() != 0 and path == default_socket_path() and SYSTEM_DIRECTORY.exists():
             return f"no control socket for this user at {path}; run as root to reach the system daemon"
+        case FileNotFoundError() if path == default_socket_path():
+            instances = path.parent / "*" / path.name
+            return f"no daemon is running: no control socket at {path} or {instances} (-C names another one)"
         case FileNotFoundError():
             return f"no control socket at {path}; is the daemon running? (-C names another one)"
         case ConnectionRefusedError():

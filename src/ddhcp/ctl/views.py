@@ -48,6 +48,7 @@ def status(found: Object) -> RenderableType:
     clients = ", ".join(map(safe, found["client_interfaces"])) or "none"
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
+    waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
     rows: list[tuple[str, RenderableType]] = [
         ("health", Text(found["health"], HEALTH_STYLES.get(found["health"], ""))),
         ("node", text(" ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"])))))),
@@ -62,8 +63,8 @@ def status(found: Object) -> RenderableType:
         (
             "leases",
             text(
-                f"{count(leases['leased'])} leased, {count(leases['offered'])} offered, {count(leases['free'])} free, "
-                f"{count(leases['waiting'])} clients waiting"
+                f"{count(leases['leased'])} leased, {count(leases['offered'])} offered, "
+                f"{count(leases['free'])} free on this node, {waiting} waiting"
             ),
         ),
         ("peers", text(f"{peers['known']} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}")),
@@ -95,9 +96,11 @@ def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
         if peer["partner"] or peer["state"] != "up":
             silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
             label = " at ".join(filter(None, (peer["name"], peer.get("reached_at", peer["address"]))))
-            rows.append(("partner" if peer["partner"] else "missing", text(f"{label}: {peer['state']}{silence}")))
+            is_unreached = peer["state"] == "up" and peer.get("phase") == "unconfirmed"
+            state = "not reached yet" if is_unreached else peer["state"]
+            rows.append(("partner" if peer["partner"] else "missing", text(f"{label}: {state}{silence}")))
             if peer.get("phase", "normal") != "normal":
-                ends = f" Ends in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
+                ends = f" {peer['at_end']} in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
                 rows.append(("", text(f"{peer['phase']}: {peer['meaning']}{ends}")))
     if found["lease_cap_s"]:
         rows.append(("lease cap", text(f"{duration(found['lease_cap_s'])} while classic or older nodes are present")))
@@ -268,7 +271,9 @@ def _pool(found: Object) -> str:
         blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"
         return f"{pool['network']}, {count(pool['addresses'])} addresses in {blocks}"
     where = "1 subnet" if usage["subnets"] == 1 else f"{count(usage['subnets'])} subnets"
-    return f"{count(usage['size'])} addresses in {where}: {count(usage['used'])} used, {count(usage['free'])} free"
+    return (
+        f"{count(usage['size'])} addresses in {where}: {count(usage['used'])} used, {count(usage['free'])} free in all"
+    )
 
 
 def peers(rows: Sequence[Object]) -> RenderableType:
@@ -279,7 +284,7 @@ def peers(rows: Sequence[Object]) -> RenderableType:
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
         result.add_row(
-            text(row.get("name")), text(row["address"] or row["node_id"]),
+            text(row.get("name")), text(row.get("reached_at") or row["address"] or row["node_id"]),
             text(row.get("software") or row["kind"], "green" if row["kind"] == "ddhcp" else ""),
             _last_seen(row), text(duration(row["refresh_s"])), text(loss),
         )  # fmt: skip

@@ -299,6 +299,10 @@ class Inspection(Component):
         """Return the failover state of all ddhcp peers, including those that share no leases with this node."""
         return self._redundancy.known_peers(self.name_of, now)
 
+    def locator(self, address: NodeIdentity) -> bytes:
+        """Return the address at which a peer is reached now."""
+        return self._context.transport.locator(address)
+
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""
         return [

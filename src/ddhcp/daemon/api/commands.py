@@ -46,7 +46,7 @@ from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .health import FAILING, DaemonState, problems, worst_level
 from .lease_list import LeaseList
-from .redundancy import redundancy_problems, redundancy_status
+from .redundancy import is_off, redundancy_problems, redundancy_status
 from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
     address_text,
@@ -216,10 +216,11 @@ class Api:
         )
         view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
         registry, others = inspect.registry(now), inspect.other_swarms(now)
-        found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry)
+        redundancy = inspect.redundancy(now)
+        is_peer_off = any(map(is_off, redundancy.peers))
+        found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, usage, now)
-        redundancy = inspect.redundancy(now)
         found += stranger_problems(node, now)
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
         found.sort(key=lambda problem: problem.level != FAILING)
@@ -363,7 +364,7 @@ class Api:
         limit = int_argument(arguments, "limit", MAX_PAGE, MAX_PAGE, minimum=1)
         now, is_silent = self._clock(), self.cluster.lease_query.is_silent
         peers = self._node.inspect.peers(now)
-        rows = [peer_row(peer) for peer in reversed(peers[-limit:])]
+        rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in reversed(peers[-limit:])]
         for row, peer in zip(rows, reversed(peers[-limit:]), strict=True):
             if peer.state == "up" and is_silent(peer.address, now - peer.heard_ago_s):
                 row["state"] = "silent"

@@ -12,7 +12,7 @@ from ...core import Node
 from ...dhcp import option_text
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, dhcp
-from ...settings.addresses import NETWORK
+from ...settings.addresses import NETWORK, AddressRange
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
 from ..runtime.deferred import Deferred, settled
 from ..shared_config import change_log, document, edits, entries
@@ -31,6 +31,7 @@ from .arguments import (
     string_argument,
 )
 from .health import WARNING, Problem
+from .redundancy import new_ranges_warning
 from .rows import address_text
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
@@ -66,7 +67,10 @@ class ConfigCommands:
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
 
         def confirm(edit: Edit) -> Deferred[Answer]:
-            difference = _difference(change_log.difference_of(edit.before, edit.changes))
+            changed = change_log.difference_of(edit.before, edit.changes)
+            difference = _difference(changed)
+            if _adds_ranges(changed) and (warning := new_ranges_warning(self._node.inspect.redundancy(self._clock()))):
+                difference["warning"] = warning
             if dry_run:
                 return settled(difference | {"version": edit.before.version})
             return self._poll(timeout_s).map(lambda nodes: difference | self._outcome(edit) | nodes)
@@ -279,6 +283,19 @@ def _lease_time(seconds: int) -> str | None:
         return "infinite"
     units = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
     return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
+
+
+def _adds_ranges(difference: Difference) -> bool:
+    """Return whether a change sets a range that lies in none of those that it replaces."""
+    old, new = ({each for key, values in difference.items() for each in _ranges(key, values[side])} for side in (0, 1))
+    return any(not any(x.first <= each.first and each.last <= x.last for x in old) for each in new - old)
+
+
+def _ranges(key: str, value: str | None) -> tuple[AddressRange, ...]:
+    if key == dhcp.RANGES.key:
+        return tuple(entries.try_parse(key, value) or ())
+    fields = entries.try_parse(key, value) if key.partition(" ")[0] in (dhcp.SUBNET.name, dhcp.CLASS.name) else None
+    return tuple((fields or {}).get(dhcp.SUBNET_RANGES.name, ()))
 
 
 def _as_request_error(error: Exception) -> Exception:

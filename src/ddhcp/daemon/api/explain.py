@@ -93,6 +93,8 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     if host is not None:
         who = "This swarm" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
+    elif block is None:
+        because.append("A client that requests the address is refused.")
     if address in node.held():
         because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
     elif reserved:
@@ -192,7 +194,7 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, tota
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
-        return [f"{name} is free: no node has claimed it. A client that requests an address in it is refused."]
+        return [f"{name} is free: no node has claimed it."]
     match BlockState(block.state):
         case BlockState.OURS:
             if block.timeout_s <= 0:

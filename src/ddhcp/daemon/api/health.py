@@ -106,10 +106,12 @@ def problems(
     recent: RecentEvents,
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
+    is_peer_off: bool = False,
 ) -> list[Problem]:
     """Run the health checks and return the problems, worst first.
 
-    ``others``: the parameters of other swarms on the server link.
+    ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped or declared down,
+    which explains a silent link.
     """
     found = [
         *_links(daemon),
@@ -117,7 +119,7 @@ def problems(
         *_replaced_store(daemon, peers),
         *_registry(registry),
         *_waiting(totals),
-        *_peers(node, address, peers, others, daemon),
+        *_peers(node, address, peers, others, daemon, is_peer_off),
         *_disputes(recent),
         *_hooks(daemon),
         *_names(daemon),
@@ -218,7 +220,12 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
 
 
 def _peers(
-    node: NodeView, address: NodeIdentity, peers: list[PeerView], others: Sequence[str], daemon: DaemonState
+    node: NodeView,
+    address: NodeIdentity,
+    peers: list[PeerView],
+    others: Sequence[str],
+    daemon: DaemonState,
+    is_peer_off: bool,
 ) -> Iterable[Problem]:
     # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
     limit_s = SILENT_AFTER * node.block_timeout_s
@@ -231,7 +238,7 @@ def _peers(
             f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
             "older nodes, the same network (-N).",
         )  # fmt: skip
-    elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
+    elif not (heard or is_peer_off) and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
         yield Problem(
             "no-peers", WARNING,
             f"No other node was seen on {daemon.server_interface} for at least "

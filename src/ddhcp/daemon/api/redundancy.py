@@ -41,6 +41,7 @@ def redundancy_status(view: RedundancyView) -> dict[str, object]:
                 "phase": peer.phase,
                 "meaning": _MEANINGS[peer.phase],
                 "ends_s": None if peer.ends_s is None else math.ceil(peer.ends_s),
+                "at_end": _at_end(peer, view),
                 "command": _command(peer, view),
             }
             for peer in view.peers
@@ -59,6 +60,35 @@ def wait_s(view: RedundancyView) -> float:
 def is_running(peer: ReplicaPeerView) -> bool:
     """Return whether a peer is known to run, so that it must not be declared down."""
     return peer.state == "up" or peer.is_on_client_link or peer.is_heard
+
+
+def is_off(peer: ReplicaPeerView) -> bool:
+    """Return whether a peer was stopped or declared down."""
+    return peer.phase in (states.PEER_STOPPED.name, states.PEER_DOWN.name)
+
+
+def new_ranges_warning(view: RedundancyView) -> str | None:
+    """Say why addresses that are added to the ranges now may be unusable, if a partner is interrupted."""
+    absent = [peer for peer in view.peers if peer.is_partner and peer.state != "up" and not is_off(peer)]
+    if not absent:
+        return None
+    warning = f"No contact with {labels(absent)}: new addresses may be unusable until contact returns"
+    if any(map(is_running, absent)):
+        return f"{warning}."
+    return f"{warning} or, if it is off, you run `ddhcpctl peer-down {quote(label(absent[0]))}`."
+
+
+def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
+    """Say what happens after ``peer.ends_s``, in words that "in 5m" can follow."""
+    if peer.ends_s is None:
+        return None
+    if peer.phase == states.PEER_DOWN.name:
+        return "The takeover is"
+    if peer.phase == states.PEER_RECOVERING.name:
+        return "Both serve new clients again"
+    if peer.phase == states.PEER_UNCONFIRMED.name and view.unconfirmed_s:
+        return "This node serves new clients"
+    return "The peer is declared down"
 
 
 def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:

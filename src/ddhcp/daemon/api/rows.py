@@ -117,11 +117,12 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
     }
 
 
-def peer_row(peer: PeerView) -> dict[str, object]:
+def peer_row(peer: PeerView, locator: bytes) -> dict[str, object]:
     """Convert a peer to an API row. ``kind``: "ddhcp", "classic", or "unknown" until it is identified."""
     heard = peer.refreshes + peer.refreshes_lost
     return {
         "address": address_text(peer.address),
+        "reached_at": address_text(locator),
         "name": peer.name or None,
         "node_id": peer.node_id.hex(),
         "state": peer.state,

@@ -47,7 +47,7 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
 
 def subnet_problems(node: Node, usage: list[SubnetUsage], now: float) -> list[Problem]:
     """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
-    return [*_exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node)]
+    return [*_exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node, now)]
 
 
 def _exhaustion(usage: list[SubnetUsage]) -> Iterator[Problem]:
@@ -86,8 +86,12 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         yield Problem("relay-dropped", WARNING, f"Messages from relay {relay} on {link} are dropped: {advice}.")
 
 
-def _differences(node: Node) -> Iterator[Problem]:
-    for address, found in list(node.subnets.differences().items())[:MAX_NAMED]:
+def _differences(node: Node, now: float) -> Iterator[Problem]:
+    differences = node.subnets.differences()
+    if not differences:
+        return
+    absent = {peer.address for peer in node.inspect.known_peers(now) if peer.state != "up"}  # updated on return
+    for address, found in [each for each in differences.items() if each[0] not in absent][:MAX_NAMED]:
         text = f"Node {_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
         yield Problem("plans-differ", WARNING, text)
 

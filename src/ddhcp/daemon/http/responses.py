@@ -106,6 +106,7 @@ STATUS = response(
                 phase=string("Failover state", enum=list(PHASES)),
                 meaning=string("What the failover state means for clients"),
                 ends_s=nullable(unsigned("Time until the state, or the wait in it, ends by itself")),
+                at_end=nullable(string("What happens after ends_s")),
                 command=nullable(string("The command that helps if the peer is off")),
             ),
             "Peers that share leases with this node",
@@ -244,6 +245,7 @@ EXPLANATION = response(
 PEER = record(
     "Peer",
     address=_NODE_ADDRESS,
+    reached_at=nullable(string("Where messages to the peer are sent now")),
     name=_NODE_NAME,
     node_id=_NODE_ID,
     state=string(
@@ -309,7 +311,8 @@ _OUTCOME = {  # absent after a dry run
         confirmed=array(record(**_NODE_RESULT)), unconfirmed=array(record(**_NODE_RESULT, why=_IDENTIFIER))
     ),
 }
-CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME)
+_RANGES_WARNING = string("Why new addresses may be unusable for now")
+CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, warning=_RANGES_WARNING)
 IMPORTED = with_optional(
     record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
     **_OUTCOME,
@@ -331,6 +334,7 @@ CONFIG = response(toml=string(), version=unsigned(), local_only=unsigned("Omitte
 CONFIG_APPLIED = with_optional(
     _DIFFERENCE,
     **_OUTCOME,
+    warning=_RANGES_WARNING,
     ignored=array(string(), "Local settings, which are never shared"),
     kept=unsigned("Entries kept although the document omits them"),
 )
@@ -377,7 +381,9 @@ _SHARED_HOSTS = array(
 )
 HELD = response(held=_HELD)
 _BLOCKING_LEASE = record(address=ipv4(), mac=MAC, hostname=nullable(string()), expires_in_s=integer())
-SHARED_HOSTS = with_optional(record(**CHANGE["properties"], shared=_SHARED_HOSTS), blocked_by=nullable(_BLOCKING_LEASE))
+SHARED_HOSTS = with_optional(
+    record(**_DIFFERENCE["properties"], **_OUTCOME, shared=_SHARED_HOSTS), blocked_by=nullable(_BLOCKING_LEASE)
+)
 RESERVATIONS = response(
     hosts=array(
         record(

@@ -49,14 +49,17 @@ _HEADER = """\
 # The settings of this server alone; see ddhcp.toml(5). Ranges, options and
 # reservations are in the shared configuration: ddhcpctl config show
 """
+_LOCAL_KEYS = {
+    "client_interface": schema.CLIENT_INTERFACES.key,
+    "server_interface": schema.SERVER_INTERFACE.key,
+    "http": schema.HTTP_LISTEN.key,
+}
 _FIRST_RUN_ONLY = (
-    "client_interface",
-    "server_interface",
+    *_LOCAL_KEYS,
     "range",
     "router",
     "dns",
     "lease_time",
-    "http",
     "domain",
     "answer_dns",
 )
@@ -126,9 +129,12 @@ class _Setup:
                 f"  ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
             )
         self._dialogue.say(f"This server is set up already, in {instance.config}.")
-        if given := [name for name in _FIRST_RUN_ONLY if getattr(self._options, name, None)]:
-            flags = ", ".join(f"--{name.replace('_', '-')}" for name in given)
-            self._dialogue.say(f"Not applied again: {flags}. Edit that file, or use the dashboard or ddhcpctl config.")
+        for name in _FIRST_RUN_ONLY:
+            if getattr(self._options, name, None):
+                remedy = "Use the dashboard or ddhcpctl config."
+                if name in _LOCAL_KEYS:
+                    remedy = f"Set {_LOCAL_KEYS[name]} in {instance.config}, and restart the server."
+                self._dialogue.say(f"Not applied again: --{name.replace('_', '-')}. {remedy}")
 
     # --- before the start -------------------------------------------------------------------------
 

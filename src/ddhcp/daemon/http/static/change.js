@@ -83,6 +83,7 @@ function report(done, answer) {
   if (missing.length) warnings.push(`Not confirmed by ${shortList(missing)}.`);
   if (notes.length) warnings.push(`${shortList(notes)}.`);
   if (superseded.length) warnings.push(`Overwritten by a concurrent change: ${shortList(superseded)}.`);
+  if (answer.warning) warnings.push(answer.warning);
   if (blocker) {
     const holder = blocker.hostname || blocker.mac;
     warnings.push(`${blocker.address} is still leased to ${holder} for up to ${duration(blocker.expires_in_s)}.`);

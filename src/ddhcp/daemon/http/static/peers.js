@@ -15,7 +15,7 @@ export async function refreshPeers() {
 function peerRow(peer) {
   const state = peer.state === "up" ? "" : element("p", { class: "heard", "data-state": peer.state }, peer.state);
   return element("tr", {},
-    element("td", { title: `${nodeName(peer)}, ${peer.address}, node ID ${peer.node_id}` }, nodeName(peer), state),
+    element("td", { title: `${nodeName(peer)}, ${peer.reached_at}, node ID ${peer.node_id}` }, nodeName(peer), state),
     element("td", {}, element("span", { class: "tag", "data-state": peer.kind }, plain(peer.software || peer.kind))),
     clipped("td", duration(peer.heard_ago_s), "num"),
     clipped("td", duration(peer.refresh_s), "num widest"),

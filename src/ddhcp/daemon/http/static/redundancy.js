@@ -7,6 +7,9 @@ import { count, duration, nodeName, plain, plural } from "./format.js";
 const MAX_NODES = 12;
 const PILL_STATES = { up: "ok", unreachable: "warning", down: "failing" };
 
+// A node that has just returned counts its partners as up until they have failed to answer.
+const isUnreached = (peer) => peer.state === "up" && peer.phase === "unconfirmed";
+
 // Returns [state, headline, detail].
 function assess(status) {
   if (!status) return ["unknown", "Unknown", "This node is not responding."];
@@ -15,8 +18,9 @@ function assess(status) {
   if (status.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
   if (!peers.length && !leases && status.peers.ddhcp) return ["unknown", "Idle", "No leases to replicate yet."];
   if (!peers.length) return ["warning", "Not redundant", "No peer shares leases with this node."];
-  const up = peers.filter((peer) => peer.state === "up");
+  const up = peers.filter((peer) => peer.state === "up" && !isUnreached(peer));
   const summary = `${count(up.length)} of ${plural(peers.length, "failover peer")} up.`;
+  if (peers.every(isUnreached)) return ["warning", "Not redundant", "No failover peer has been reached yet."];
   if (!up.length) return ["failing", "Not redundant", summary];
   if (unreplicated) {
     return ["warning", "Degraded", `${summary} Too few replicas for ${count(unreplicated)} of ${plural(leases, "lease")}.`];
@@ -27,8 +31,10 @@ function assess(status) {
 }
 
 function nodePill(node) {
-  const text = nodeName(node) + (node.state === "up" ? "" : `: ${node.state}, ${duration(node.silent_s)}`);
-  return element("li", { class: "pill", "data-state": PILL_STATES[node.state], title: text }, text);
+  const absence = node.state === "up" ? "" : `: ${node.state}, ${duration(node.silent_s)}`;
+  const [state, note] = isUnreached(node) ? ["warning", ": not reached yet"] : [PILL_STATES[node.state], absence];
+  const text = nodeName(node) + note;
+  return element("li", { class: "pill", "data-state": state, title: text }, text);
 }
 
 const needsAttention = (peer) => peer.phase !== "normal";
@@ -36,7 +42,7 @@ const needsAttention = (peer) => peer.phase !== "normal";
 function partnerRow(peer) {
   const name = nodeName(peer);
   const action = (text, open) => button(text, () => open(peer), { "aria-label": `${text}: ${name}` });
-  const ends = peer.ends ? ` Ends in ${peer.ends}.` : "";
+  const ends = peer.ends ? ` ${peer.atEnd} in ${peer.ends}.` : "";
   return element("li", {},
     element("p", {}, element("strong", {}, `${name}: ${peer.phase}. `), plain(peer.meaning) + ends),
     element("div", { class: "tools" },
@@ -78,7 +84,7 @@ export function renderRedundancy(status) {
   nodes.sort((a, b) => (a.state === "up") - (b.state === "up") || nodeName(a).localeCompare(nodeName(b)));
   renderList("nodes", nodes.slice(0, MAX_NODES), nodePill);
   // Only what is shown, so that the buttons are not replaced at every refresh.
-  const shown = ({ name, address, state, phase, meaning, ends_s: ends }) =>
-    ({ name, address, state, phase, meaning, ends: ends && duration(ends) });
+  const shown = ({ name, address, state, phase, meaning, ends_s: ends, at_end: atEnd }) =>
+    ({ name, address, state, phase, meaning, atEnd, ends: ends && duration(ends) });
   renderList("partners", (status?.redundancy?.peers ?? []).filter(needsAttention).map(shown), partnerRow);
 }

@@ -1,0 +1,87 @@
+"""What the operator reads while a partner is away."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from test_api import Host
+from test_service_health import configure, problems
+from test_shared_config import Cluster
+from test_shared_reservations import PRINTER
+
+from ddhcp.core.views import ReplicaPeerView
+from ddhcp.ctl import views
+from ddhcp.ctl.formatting import console
+from ddhcp.daemon.api.redundancy import new_ranges_warning
+from support.virtual_lan import VirtualLan
+
+
+def shown(status, capsys):
+    console().print(views.status(status))
+    return " ".join(capsys.readouterr().out.split())
+
+
+def declare_down(lan):
+    host = Host(lan, 0)
+    host.ask("peer-down", node=host.ask("status")["redundancy"]["peers"][0]["address"])
+
+
+@pytest.fixture
+def lan():
+    lan = VirtualLan()
+    lan.arrive(2)
+    lan.kill(1)
+    lan.run_for(30)
+    return lan
+
+
+def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
+    assert "The peer is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
+    declare_down(lan)
+    assert "The takeover is in " in shown(Host(lan, 0).ask("status"), capsys)
+
+
+def test_an_unconfirmed_partner_is_not_shown_as_up(lan, capsys):
+    status = Host(lan, 0).ask("status")
+    status["redundancy"]["peers"][0] |= {"state": "up", "phase": "unconfirmed"}
+    status["leases"]["waiting"] = 1
+    text = shown(status, capsys)
+    assert ": not reached yet" in text
+    assert "free on this node, 1 client waiting" in text
+
+
+def test_a_dead_partner_is_not_blamed_on_its_configuration_or_the_firewall(lan):
+    configure(lan, 0, lease_time_s=300)
+    assert "plans-differ" not in problems(lan)
+    declare_down(lan)
+    lan.run_for(1000)
+    assert not problems(lan).keys() & {"plans-differ", "no-peers"}
+
+
+def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted(monkeypatch):
+    cluster = Cluster()
+    inspect = cluster.hosts[0].node.inspect
+
+    def edit(ranges):
+        return cluster.run(0, "set-subnet", network="10.0.5.0/24", ranges=[ranges]).get("warning")
+
+    def partner_is(state, phase):
+        peer = ReplicaPeerView(inspect.address, "cellar", state, 30, True, False, phase)
+        view = replace(inspect.redundancy(cluster.swarm.now), peers=(peer,))
+        monkeypatch.setattr("ddhcp.daemon.api.config_commands.new_ranges_warning", lambda _: new_ranges_warning(view))
+
+    assert edit("10.0.5.10-10.0.5.99") is None
+    partner_is("unreachable", "interrupted")
+    assert edit("10.0.5.10-10.0.5.50") is None
+    assert "`ddhcpctl peer-down cellar`" in edit("10.0.5.100-10.0.5.150")
+    assert "warning" in cluster.run(0, "config-set", values={"ranges": "10.0.3.10-10.0.3.99"}, dry_run=True)
+    partner_is("down", "partner-down")
+    assert edit("10.0.5.10-10.0.5.99") is None
+
+
+def test_a_reserved_address_in_a_free_block_is_not_said_to_be_refused():
+    cluster = Cluster()
+    assert "is refused" in " ".join(cluster.run(0, "explain", subject="10.0.3.9")["because"])
+    cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.9")
+    assert "is refused" not in " ".join(cluster.run(0, "explain", subject="10.0.3.9")["because"])
