@@ -19,6 +19,7 @@ from ...dhcp import DecodeError, Message, binding_identity, identity, parse_boot
 from ...dhcp import constants as c
 from ...primitives.identifiers import BlockIndex
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
+from ..compat.capabilities import plan_differs
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
@@ -129,6 +130,11 @@ class Server(Component):
             is_bound = is_held or event.source == ciaddr
         else:  # with option 54 and no lease, the client may be selecting another server
             is_bound = event.source == ciaddr and (is_held or request.server_identifier is None)
+        # It may be accepting the offer of a partner with other ranges, and a NAK would make it start over.
+        is_bound = is_bound and not any(
+            peer.partner_address == request.server_identifier and not peer.is_unreachable and plan_differs(peer)
+            for peer in self._peers.partners.values()
+        )
         if is_bound:
             request.ciaddr = ciaddr
             request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
