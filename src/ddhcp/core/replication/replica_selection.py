@@ -19,6 +19,7 @@ from ..state.peers import Peers
 from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
 
+INVITE_AGAIN_S: Final = 300.0  # for a set that lacks members; a node may have refused only while it restarted
 REPLACE_AFTER_S: Final = 30.0  # a member that stopped is not replaced sooner, as it may only be restarting
 SMALLEST_SUBNET: Final = 4
 
@@ -74,7 +75,12 @@ class ReplicaSelector(Component):
         if not is_needed and not self._leases.has_bindings(index):
             return math.inf  # the spare block of a mesh node
         self._replica_sets.note_members_chosen(replicas)
-        wanted = self._wanted(replicas, now)
+        wanted, retry_at = self._wanted(replicas, now), math.inf
+        if replicas.refused and len(wanted) < self._context.config.replicas:
+            retry_at = max(x.lost_at or 0.0 for x in replicas.members.values()) + INVITE_AGAIN_S
+            if retry_at <= now:
+                self._replica_sets.reconsider_refusals(replicas)
+                wanted, retry_at = self._wanted(replicas, now), math.inf
         for peer in wanted:
             self._add(replicas, peer)
         chosen = [peer.address for peer in wanted]
@@ -83,7 +89,7 @@ class ReplicaSelector(Component):
                 if peer.address not in chosen and self._leases.is_own(index) and not self._context.stopping:
                     self._channels.update(peer, index, now).may_leave = True
         restarting = [peer.heard_at + REPLACE_AFTER_S for peer in wanted if self._may_be_restarting(peer, now)]
-        return min(restarting, default=math.inf)
+        return min([retry_at, *restarting])
 
     def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
         """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""

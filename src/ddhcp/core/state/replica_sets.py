@@ -304,7 +304,7 @@ class ReplicaSets:
                 replicas.refused = tuple(other for other in replicas.refused if other != node)
 
     def reconsider_refusals(self, replicas: ReplicaSet) -> None:
-        """Allow inviting all nodes again after a member failed. A dismissed surplus member looks like a refusal."""
+        """Allow inviting all nodes again, as members are missing. A dismissed surplus member looks like a refusal."""
         replicas.refused = ()
 
     def change_own_identity(self, replicas: ReplicaSet, former: NodeIdentity, down_at: float | None) -> None:
