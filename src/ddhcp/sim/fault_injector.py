@@ -273,7 +273,7 @@ class FaultInjector:
 
     def _replace(self, client: Client, host: Host) -> None:
         """Replace one client with a new device."""
-        client.replace_device(self._surviving(host))
+        client.replace_device(self._simulation.surviving(host, self._rng))
 
     def _visits(self, fault: Fault, number: int) -> None:
         for client in self._clients(fault):
@@ -297,7 +297,7 @@ class FaultInjector:
             self._simulation.engine.after(delay_s, self._join, client, self._realm(fault))
 
     def _join(self, client: Client, host: Host) -> None:
-        client.join(self._surviving(host))
+        client.join(self._simulation.surviving(host, self._rng))
 
     def _leave(self, fault: Fault, number: int) -> None:
         for client in self._clients(fault):
@@ -313,11 +313,6 @@ class FaultInjector:
         return (
             simulation.hosts[self._rng.choice(fault.nodes)] if fault.nodes else simulation.random_host(self._rng, None)
         )
-
-    def _surviving(self, host: Host) -> Host:
-        """Return the simulated host, or another one if it has failed permanently."""
-        simulation = self._simulation
-        return simulation.random_host(self._rng, None) if host.number in simulation.gone else host
 
     def _garbage(self, fault: Fault, number: int) -> None:
         """Send up to ``value`` malformed datagrams per second to each node."""

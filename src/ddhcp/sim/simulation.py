@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import random
 from collections.abc import Callable, Sequence
 
 from ..dhcp import Message
@@ -59,8 +60,11 @@ class Simulation(World):
         rng = self.stream("arrivals")
         for client in self.clients.values() if self.setup.join_s < math.inf else ():
             host = self.random_host(rng, None)
-            self.engine.at(rng.random() * self.setup.join_s, client.join, host)
+            self.engine.at(rng.random() * self.setup.join_s, self._arrive, client, host, rng)
         FaultInjector(self).schedule(self.faults)
+
+    def _arrive(self, client: Client, host: Host, rng: random.Random) -> None:
+        client.join(self.surviving(host, rng))
 
     def recover(self, advance: Advance) -> None:
         Liveness(self, advance).run()

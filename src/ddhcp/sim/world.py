@@ -183,6 +183,10 @@ class World:
             choice.remove(other_than.number)
         return self.hosts[rng.choice(choice or range(self.setup.nodes))]
 
+    def surviving(self, host: Host, rng: random.Random) -> Host:
+        """Return the simulated host, or another one if it has failed permanently."""
+        return self.random_host(rng, None) if host.number in self.gone else host
+
     def address_in_use(self, client: Client) -> int:
         """Choose an address that another device has on a simulated client's network, or 0."""
         segment = self.configurations.on_node(0, client.number)
