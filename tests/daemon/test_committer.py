@@ -218,8 +218,11 @@ def test_the_writer_dies_with_the_daemon_and_inherits_no_lock_or_pipe(tmp_path: 
 
 def children(pid: int | None = None) -> set[int]:
     """Return the unreaped children of ``pid``, by default of this process."""
-    tasks = Path(f"/proc/{os.getpid() if pid is None else pid}/task").iterdir()
-    return {int(child) for task in tasks for child in (task / "children").read_text().split()}
+    found: set[int] = set()
+    for task in Path(f"/proc/{os.getpid() if pid is None else pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a thread of an earlier test has ended
+            found.update(map(int, (task / "children").read_text().split()))
+    return found
 
 
 @pytest.mark.parametrize("acknowledged", [1, 50, 200])
