@@ -27,7 +27,11 @@ def check_invariants(components: Components, now: float) -> None:
         require(
             not components.authority.is_held(index) or index in components.own_blocks.holds, "every hold has a timer"
         )
-        if index not in sets.to_review and index not in table.changed and not components.supervisor.is_due(index, now):
+        # The node has yet to wake up for a review, or for the expiry of its own claim.
+        is_due = components.supervisor.is_due(index, now) or (
+            index in table.ours and table.ours[index].expires_at <= now
+        )
+        if index not in sets.to_review and index not in table.changed and not is_due:
             is_allocating = components.authority.state(index, now) is NORMAL
             require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")
         for lease in leases.in_block(index):
