@@ -56,7 +56,8 @@ def test_a_dead_partner_is_not_blamed_on_its_configuration_or_the_firewall(lan):
     assert "plans-differ" not in problems(lan)
     declare_down(lan)
     lan.run_for(1000)
-    assert not problems(lan).keys() & {"plans-differ", "no-peers"}
+    assert "plans-differ" not in problems(lan)
+    assert "firewall" not in str(problems(lan))
 
 
 def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted(monkeypatch):

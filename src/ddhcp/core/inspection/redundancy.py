@@ -5,17 +5,20 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import replace
+from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ..authority import states
 from ..config import NEVER
-from ..identity.peer import MISSED_BEACONS, Peer
+from ..identity.peer import Peer
 from ..policy import LONGEST_GRANT_S
 from ..state.component import Component
 from ..state.lease import SELF
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import RedundancyView, ReplicaPeerView
 from ..wiring import Components
+
+LATE_S: Final = 2.5  # by which the heartbeat of a running peer may be late
 
 
 class RedundancyInspection(Component):
@@ -76,7 +79,7 @@ class RedundancyInspection(Component):
         if peer.is_down:
             state = "unreachable" if peer.has_resigned else "down"
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))
-        is_heard = now - peer.heard_at < MISSED_BEACONS * context.config.heartbeat_s / 2 and not peer.has_left
+        is_heard = now - peer.heard_at < context.config.heartbeat_s + LATE_S and not peer.has_left
         ends_s = self._ends_at(peer, phase, takeover_s, now) - now
         return ReplicaPeerView(
             peer.address, name, state, silent_s, bool(peer.partner_address),

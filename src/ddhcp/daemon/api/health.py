@@ -238,12 +238,17 @@ def _peers(
             f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
             "older nodes, the same network (-N).",
         )  # fmt: skip
-    elif not (heard or is_peer_off) and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
+    elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
+        remedy = (
+            "Start the server that is off, or add one."
+            if is_peer_off
+            else "If it should have peers, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that "
+            "all nodes use the same link, key and block size (-b)."
+        )
         yield Problem(
             "no-peers", WARNING,
             f"No other node was seen on {daemon.server_interface} for at least "
-            f"{duration(SILENT_AFTER * node.block_timeout_s)}. If it should have peers, check that all firewalls "
-            "allow UDP ports 1234 and 1235 over IPv6, and that all nodes use the same link, key and block size (-b).",
+            f"{duration(SILENT_AFTER * node.block_timeout_s)}. {remedy}",
         )  # fmt: skip
     peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
