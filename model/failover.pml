@@ -28,6 +28,9 @@
 #ifndef DELAY
 #define DELAY 0
 #endif
+#ifndef CLEARS
+#define CLEARS 0
+#endif
 #ifndef BELIEFS
 #define BELIEFS 0
 #endif
@@ -221,7 +224,7 @@ inline clear(by, whom) {
 
 /* Every message carries the sender's replica set. */
 inline merge_set(to, from) {
-    has_own_grants = NEEDS(CLEAR_NEEDS_DISK, is_live(to, to) && waited_for(to, to, LEASE));
+    has_own_grants = CLEARS && NEEDS(CLEAR_NEEDS_DISK, is_live(to, to) && waited_for(to, to, LEASE));
     is_current = !failure_of[to] || version(from, to) <= version(to, to);
     is_changed = 0;
     for (k : 0 .. 2) {
@@ -399,7 +402,8 @@ end:
         printf("%d sends its record to %d\n", i, j);
         merge_set(j, i);
         merge_record(j, i, i) END
-    :: STEP can_send && in_step && (!is_active(i) || wants_takeover(i) || has_uncovered(i) || !waited(i, LEASE)) ->
+    :: STEP can_send && in_step && (!is_active(i) || wants_takeover(i) || has_uncovered(i) ||
+            CLEARS && !waited(i, LEASE) && !server[j].is_returning) ->
         printf("%d compares with %d\n", i, j);
         merge_set(j, i);
         merge_set(i, j);
@@ -412,7 +416,7 @@ end:
         server[i].intact = server[i].intact & ~(1 << j) | server[j].intact & 1 << j;
         server[i].compared_with = server[i].compared_with | !is_changed << j;
         if
-        :: !is_changed && is_live(i, j) -> clear(i, j)
+        :: CLEARS && !is_changed && is_live(i, j) -> clear(i, j)
         :: else
         fi;
         server[i].has_resigned = server[i].has_resigned && !has_compared(i);
