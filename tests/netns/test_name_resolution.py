@@ -102,10 +102,11 @@ class Site:
         return client, self.mesh.wait_for_lease(client, PATIENCE_S)
 
     def dig(self, client: int, server: str, *question: str) -> list[str]:
-        """Ask from a client's machine, with a stub resolver's patience for one attempt."""
+        """Ask from a client's machine, with a stub resolver's retries: unbound backs off from a dead forwarder."""
         with kernel.entered(self.mesh.clients.namespace(client)):
-            command = ["dig", "+short", "+tries=1", "+time=5", f"@{server}", *question]
-            return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+            command = ["dig", "+short", "+tries=3", "+time=5", f"@{server}", *question]
+            lines = subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+        return [line for line in lines if not line.startswith(";; communications error")]  # not the final failure
 
     def await_answers(self, client: int, question: str, expected: list[str]) -> None:
         """Wait until each running server gives the expected answer."""

@@ -18,7 +18,7 @@ SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
 COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
 REPLICAS = 1 << 32  # added to an address in a cursor: own leases are done, replicas follow
 _LEASE_HOOKS = frozenset({"lease", "release"})
-_ENDED_EARLY = frozenset({"released", "declined"})
+_ENDED_EARLY = frozenset({"released", "declined", "kept"})  # kept: ended here, but a replica has yet to agree
 
 
 @dataclass(frozen=True, slots=True)
