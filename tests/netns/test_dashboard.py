@@ -339,7 +339,7 @@ def test_a_peers_client_is_denied_released_and_allowed(site: Site, page: Page) -
     submit(page, "Deny")
     expect(page.locator("#notice")).to_contain_text("Device denied")
     expect(lease_row(page, address)).to_contain_text("denied")
-    assert peer.ask("reservations")["denied"] == [{"mac": "02:00:00:00:00:07", "shared": True}]
+    assert peer.ask("reservations")["denied"] == [{"mac": "02:00:00:00:00:07", "shared": True, "name": None}]
     page.get_by_role("button", name=address, exact=True).click()
     submit(page, "Release")
     submit(page, "Allow 02:00:00:00:00:07")

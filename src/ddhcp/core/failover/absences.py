@@ -101,7 +101,7 @@ class Absences(Component):
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
         has_resigned = absence.has_resigned and cause is Cause.START
-        is_long = absent_s > context.config.lead_time_s
+        is_long = absent_s > max(context.config.lead_time_s, 2 * MIN_NOTE_INTERVAL_S)  # no takeover is quicker
         if not partners or context.config.has_registry or not (is_long or has_resigned):
             absence.has_resigned = absence.has_resigned and absence.is_unconfirmed
             return

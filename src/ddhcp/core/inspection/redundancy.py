@@ -79,7 +79,9 @@ class RedundancyInspection(Component):
         if peer.is_down:
             state = "unreachable" if peer.has_resigned else "down"
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))
-        is_heard = now - peer.heard_at < context.config.heartbeat_s + LATE_S and not peer.has_left
+        # The last messages of a stopping peer may arrive after its goodbye.
+        since = max(now - context.config.heartbeat_s - LATE_S, self._components.channels.failed_at(peer) + LATE_S)
+        is_heard = peer.heard_at > since and not peer.has_left
         ends_s = self._ends_at(peer, phase, takeover_s, now) - now
         return ReplicaPeerView(
             peer.address, name, state, silent_s, bool(peer.partner_address),

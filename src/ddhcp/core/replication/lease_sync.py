@@ -87,6 +87,11 @@ class Channels(Component):
             return False
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
+    def failed_at(self, peer: Peer) -> float:
+        """Return when a peer last became unreachable."""
+        channel = self._channels.get(peer.address)
+        return -math.inf if channel is None else channel.failed_at
+
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
         return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
@@ -182,6 +187,8 @@ class Channels(Component):
         return True
 
     def _set_unreachable(self, channel: Channel, now: float) -> None:
+        if not channel.peer.is_unreachable:
+            channel.failed_at = now
         self._requeue(channel, now)
         self._detector.on_unacknowledged(channel.peer)
 

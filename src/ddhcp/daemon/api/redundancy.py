@@ -148,7 +148,7 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
             f"new clients when it has reached its partners, or in {_time(view.unconfirmed_s)}. If they have been off "
             f"all the time, `{END_WAIT}` ends the wait.",
         )  # fmt: skip
-    elif silent:
+    if silent:
         first = min(silent, key=lambda peer: (peer.phase == states.PEER_STOPPED.name, peer.silent_s))
         yield Problem(
             "peer-missing", WARNING,
@@ -165,6 +165,8 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
             f"{_MEANINGS[peer.phase]} Start it again, or run `ddhcpctl retire {name}` if it will not return."
             f"{kept if view.is_strict else ''}"
         )
+    if view.unconfirmed_s > 0:
+        return "Known leases are still renewed."
     if view.has_resigned and view.is_strict:
         return (
             "This node was stopped before it, so it prolongs no lease from that time, and has few free addresses. "
