@@ -493,3 +493,17 @@ def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(
         reply = lan.exchange(kind, 1000 + client, options=[(50, lan.held[client])])
         assert reply is None or reply.yiaddr != lan.held[client]
         assert lan.renew([client]) != {0}
+
+
+@pytest.mark.parametrize("user", ["another", "itself"])
+def test_a_server_that_returns_alone_probes_an_expired_lease_before_it_confirms_a_reboot(user):
+    lan = WatchedLan(pool=POOL, lease_time_s=300)
+    (client,) = lan.arrive(1)
+    lan.run_for(20)
+    lan.stopped |= {0, 1}
+    lan.run_for(10 * LEAD_S)
+    lan.users = {lan.held[client]: client if user == "itself" else 999}
+    lan.restart(1)
+    lan.run_for(20)
+    reply = lan.exchange(c.REQUEST, client, options=[(50, lan.held[client])])
+    assert (reply is not None and reply.message_type == c.ACK) == (user == "itself")

@@ -160,7 +160,11 @@ class Eligibility(Component):
                 return Refusal.NOT_AVAILABLE
 
         # 3. An address that is bound goes to its holder alone.
-        if holder is not None and is_taken(holder.state) and not (is_believed and holder.state is KEPT and not is_own):
+        # This node is off; a lease expires; the partner gives its address to another client; this node returns.
+        is_outdated = is_believed and holder is not None and holder.state is KEPT
+        may_probe = is_outdated and occasion in (REBOOTING, SELECTING) and self._probes.can_probe_scope(client.scope)
+        is_stale = is_own and may_probe
+        if holder is not None and is_taken(holder.state) and not (is_stale or (is_outdated and not is_own)):
             if not is_own and occasion in CLAIMS_A_LEASE and now < self._context.absence.waits_until:
                 return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
             if holder.state is DECLINED:
@@ -221,7 +225,7 @@ class Eligibility(Component):
 
         # 5. No other device may use it. An offer is probed later, while the address is set aside.
         mode = self._context.config.policy.conflicts.probe
-        if occasion is OFFER or is_own or is_reserved or may_be_leased:
+        if occasion is OFFER or (is_own and not is_stale) or is_reserved or may_be_leased:
             return None
         if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING):
             return None
@@ -237,7 +241,7 @@ class Eligibility(Component):
             return Refusal.UNPROBED
         # The client's own MAC may stand for another client behind it.
         is_shared = leases.taken_by(client.chaddr, client.scope) or (holder and holder.chaddr == client.chaddr)
-        is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
+        is_itself = responder == client.chaddr[:_MAC_SIZE] and (is_stale or not is_shared)
         return Refusal.IN_USE if responder and not is_itself else None
 
     def misfit(self, client: Applicant, address: int) -> Refusal | None:
