@@ -38,7 +38,7 @@ SUBPACKAGE_LAYERS = {
         "primitives system console dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed"
     ),
     "ddhcp.core": (
-        "identity compat state membership ownership replication authority bindings failover roaming clients "
+        "ipv6 identity compat state membership ownership replication authority bindings failover roaming clients "
         "inspection dispatch"
     ),
 }

@@ -2,7 +2,7 @@
 
 The driver writes all ``Save…``/``Forget…`` effects of a batch in one commit. An effect with ``durable=True`` is sent
 only after every earlier store effect is on disk, and is dropped if the commit fails. If it names a ``binding`` (an IPv4
-address), it waits only for the latest row of that address.
+address or a slot), it waits only for the latest row of that address.
 
 Treat all effects as immutable. Those on the packet path are not frozen and have explicit constructors, because frozen
 dataclasses take three times as long to construct and mypyc compiles only explicit constructors.
@@ -89,6 +89,28 @@ class SendDhcp:
         self.address = address
         self.port = port
         self.mac = mac
+        self.durable = durable
+        self.binding = binding
+
+
+@dataclass(slots=True, init=False)
+class SendDhcp6:
+    """Send a UDP payload on client interface ``link``, from port 547 to ``address`` (128 bits) and ``port``."""
+
+    link: str
+    payload: bytes
+    address: int
+    port: int
+    durable: bool
+    binding: int | None
+
+    def __init__(
+        self, link: str, payload: bytes, address: int, port: int, durable: bool = False, binding: int | None = None
+    ) -> None:
+        self.link = link
+        self.payload = payload
+        self.address = address
+        self.port = port
         self.durable = durable
         self.binding = binding
 
@@ -296,8 +318,7 @@ StoreEffect = (
 )  # fmt: skip
 Effect = (
     SendMulticast | SendUnicast | SendDhcp | ProbeAddress | AskRegistry | StoreEffect | ProlongLease | RunHook | Log
-    | HeardMemo
-    | Stopped
+    | HeardMemo | Stopped | SendDhcp6
 )  # fmt: skip
 
 

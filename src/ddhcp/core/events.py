@@ -159,6 +159,64 @@ class DhcpReceived:
 
 
 @dataclass(slots=True, frozen=True)
+class ClientLink6:
+    """A client interface with its MAC, its link-local address, and (address, prefix length) of its other IPv6 ones."""
+
+    name: str
+    mac: bytes
+    link_local: int
+    addresses: tuple[tuple[int, int], ...] = ()
+
+
+@dataclass(slots=True, frozen=True)
+class ClientLink6Up:
+    """A client interface is ready for DHCPv6, or its addresses changed. It need not have an IPv4 address."""
+
+    link: ClientLink6
+
+
+@dataclass(slots=True, frozen=True)
+class ClientLink6Down:
+    """A client interface vanished, went down or lost its link-local address."""
+
+    name: str
+
+
+@dataclass(slots=True, init=False)
+class Dhcp6Received:
+    """A UDP payload has arrived on port 547 of client interface ``link``, from ``source`` (128 bits) and ``port``.
+
+    ``mac``: the source of its frame, b"" if unknown. ``waited_s``: how long it was queued.
+    """
+
+    link: str
+    data: bytes
+    source: int
+    port: int
+    is_multicast: bool
+    mac: bytes
+    waited_s: float
+
+    def __init__(
+        self,
+        link: str,
+        data: bytes,
+        source: int,
+        port: int,
+        is_multicast: bool,
+        mac: bytes = b"",
+        waited_s: float = 0.0,
+    ) -> None:
+        self.link = link
+        self.data = data
+        self.source = source
+        self.port = port
+        self.is_multicast = is_multicast
+        self.mac = mac
+        self.waited_s = waited_s
+
+
+@dataclass(slots=True, frozen=True)
 class AddressProbed:
     """The result of a :class:`~ddhcp.core.effects.ProbeAddress`: whether ``address`` is in use, and by which MAC."""
 
@@ -309,5 +367,7 @@ Event = (
     | StoreHealth
     | RetirePeer
     | EndWaits
-    | PeersNamed
+    | ClientLink6Up
+    | ClientLink6Down
+    | Dhcp6Received
 )

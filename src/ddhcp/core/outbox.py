@@ -32,6 +32,7 @@ from .effects import (
     SavePeer,
     SaveReplicaSet,
     SendDhcp,
+    SendDhcp6,
     SendMulticast,
     SendUnicast,
     Stopped,
@@ -40,7 +41,8 @@ from .effects import (
 from .events import SendFailed
 
 GRANTED: Final = "lease-granted"  # logged when the reply is sent
-_GRANTED_HOOK: Final = "lease"
+GRANTED6: Final = "dhcp6-lease-granted"
+_GRANTED_HOOKS: Final = ("lease", "lease6")
 _NOTIFICATIONS: Final = (Log, RunHook)
 _OTHER_DATAGRAMS: Final = (SendUnicast, SendMulticast)
 _STORE_EFFECTS: Final = (
@@ -108,7 +110,7 @@ class Outbox:
         unsent_claims = self._unsent_claims
         for effect in effects:
             # Most frequent types first, one per test: isinstance with a tuple is slower.
-            if isinstance(effect, SendDhcp):
+            if isinstance(effect, (SendDhcp, SendDhcp6)):
                 is_withheld = effect.durable and self._unsent_claims != unsent_claims
                 waits = not is_withheld and self._send_or_wait(effect, now)
                 if is_withheld:
@@ -116,7 +118,7 @@ class Outbox:
             elif isinstance(effect, SaveLease):
                 self.store(effect)
             elif isinstance(effect, Log):
-                if effect.event != GRANTED:
+                if effect.event != GRANTED and effect.event != GRANTED6:
                     self.tell(effect)
                 elif waits:
                     self._waiting.append(effect)
@@ -125,7 +127,7 @@ class Outbox:
             elif isinstance(effect, RunHook):
                 if waits:
                     self._waiting.append(effect)
-                elif not is_withheld or effect.arguments[0] != _GRANTED_HOOK:
+                elif not is_withheld or effect.arguments[0] not in _GRANTED_HOOKS:
                     self.call(effect)
             elif isinstance(effect, ProlongLease):
                 if effect.after_claim > self._claims_done:
@@ -154,7 +156,7 @@ class Outbox:
         """Count block claim multicasts from zero, as the node does. No effect may be waiting."""
         self._claims_done, self._after_claim = 0, {}
 
-    def _send_or_wait(self, effect: SendDhcp | SendUnicast | SendMulticast, now: float) -> bool:
+    def _send_or_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast, now: float) -> bool:
         """Send a datagram or defer it until the lease store commit; return whether it was deferred."""
         waits = effect.durable and self._must_wait(effect)
         if waits:
@@ -165,7 +167,7 @@ class Outbox:
             self.send(effect, now)
         return waits
 
-    def _must_wait(self, effect: SendDhcp | SendUnicast | SendMulticast) -> bool:
+    def _must_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast) -> bool:
         """Return whether a message must wait for an uncommitted store row or a deferred address block announcement."""
         binding = None if isinstance(effect, SendMulticast) else effect.binding
         if binding is not None:
@@ -242,7 +244,7 @@ class Outbox:
 
 def _depends_on_claims(effect: Effect) -> bool:
     """Return whether an effect acknowledges or reports a lease."""
-    return isinstance(effect, (SendDhcp, *_NOTIFICATIONS)) or (
+    return isinstance(effect, (SendDhcp, SendDhcp6, *_NOTIFICATIONS)) or (
         isinstance(effect, SendUnicast) and effect.binding is not None
     )
 

@@ -11,10 +11,15 @@ import enum
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING
 
 from .address_set import Span
 from .errors import ConfigError
+from .ipv6.prefix import BITS, Prefix, Range6, address_text
 from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
+
+if TYPE_CHECKING:
+    from .ipv6.slot_plan import SlotPlan
 
 DEFAULT_MIN_LEASE_S = 60  # some clients reject shorter leases
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
@@ -30,6 +35,7 @@ _DUID_AT = 5  # in a client identifier of type 255, after the IAID (RFC 4361 6.1
 _BOOT_FILE_MAX = 254  # option 67 with the NUL that firmware wants
 _SERVER_NAME_MAX = 254
 OWN_OPTIONS = frozenset((0, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 61, 82, 255))
+OWN_OPTIONS6 = frozenset((1, 2, 3, 4, 5, 6, 8, 9, 11, 12, 13, 14, 18, 19, 20, 25, 26, 39))
 
 
 class Broadcast(enum.Enum):
@@ -117,6 +123,7 @@ class Profile:
     ``next_server`` (siaddr), ``boot_file``, ``server_name``: network boot parameters.
     ``broadcast``: overrides the client's broadcast flag.
     ``v6only_wait_s``: the value of option 108 (RFC 8925), which may be 0; None to omit it.
+    ``options6``, ``forced6``: as ``options`` and ``forced``, for DHCPv6. There ``lease_time_s`` is the valid lifetime.
     """
 
     options: Mapping[int, bytes] = field(default_factory=dict)
@@ -131,8 +138,14 @@ class Profile:
     v6only_wait_s: int | None = None
     renewal_time_s: int | None = None
     rebinding_time_s: int | None = None
+    options6: Mapping[int, bytes] = field(default_factory=dict)
+    forced6: frozenset[int] = frozenset()
+    preferred_lifetime_s: int | None = None
 
     def __post_init__(self) -> None:
+        for code in (*self.options6, *self.forced6):
+            if code in OWN_OPTIONS6 or not 0 < code <= 0xFFFF:
+                raise ConfigError(f"DHCPv6 option {code} is set by the server itself; leave it out")
         for code in (*self.options, *self.forced):
             if code in OWN_OPTIONS or not 0 < code < 255:
                 raise ConfigError(f"option {code} is set by the server itself; leave it out")
@@ -168,6 +181,7 @@ class Reservation:
     ``name``: for display; defaults to the host name or first MAC.
     ``is_shared``: it comes from the swarm-wide list rather than the local configuration.
     ``subnets``: where it applies; empty for all. ``classes``: classes assigned to the host.
+    ``address6``, ``prefix6``: its fixed IPv6 address and delegated prefix.
     """
 
     hardware_addresses: tuple[bytes, ...] = ()
@@ -184,6 +198,8 @@ class Reservation:
     remote_ids: tuple[bytes, ...] = ()
     subnets: tuple[Network, ...] = ()
     classes: tuple[str, ...] = ()
+    address6: int | None = None
+    prefix6: Prefix | None = None
 
     def __post_init__(self) -> None:
         if not self.name:
@@ -239,7 +255,9 @@ class Reservation:
             return self.hostname.decode("ascii", "backslashreplace")
         if self.hardware_addresses:
             return self.hardware_addresses[0].hex(":")
-        return dotted(self.address) if self.address is not None else "without name"
+        if self.address is not None:
+            return dotted(self.address)
+        return address_text(self.address6) if self.address6 is not None else str(self.prefix6 or "without name")
 
 
 def port_key(circuit_id: bytes, remote_id: bytes) -> bytes:
@@ -270,7 +288,8 @@ class ClientClass:
     ``sent``: conditions on other options.
     ``any_of``, ``all_of``, ``none_of``: membership of ``KNOWN`` or of classes defined earlier.
 
-    ``ranges``: addresses that only members get, in preference to others. ``deny``: members are not served.
+    ``ranges``, ``ranges6``: addresses that only members get, in preference to others.
+    ``deny``: members are not served.
     ``subnets``: where ``profile`` and ``deny`` apply; empty for all.
     ``is_assigned``: reservations name this class, so it needs no criterion.
     """
@@ -290,6 +309,7 @@ class ClientClass:
     ranges: tuple[AddressRange, ...] = ()
     subnets: tuple[Network, ...] = ()
     is_assigned: bool = False
+    ranges6: tuple[Range6, ...] = ()
 
     @property
     def has_criteria(self) -> bool:
@@ -328,6 +348,46 @@ class Subnet:
     ranges: tuple[AddressRange, ...] = ()
     routers: tuple[int, ...] = ()
     relays: tuple[Network, ...] = ()
+    profile: Profile = field(default_factory=Profile)
+    only: tuple[str, ...] = ()
+    interface: str = ""
+    is_dynamic: bool = True
+
+    def __post_init__(self) -> None:
+        if not self.name:
+            object.__setattr__(self, "name", str(self.network))
+        for each in self.ranges:
+            if each.first not in self.network or each.last not in self.network:
+                raise ConfigError(f"subnet {self.name}: range {each} is not inside {self.network}")
+        if self.ranges and not self.is_dynamic:
+            raise ConfigError(f"subnet {self.name}: reservations-only excludes ranges; remove one of them")
+
+
+@dataclass(frozen=True, slots=True)
+class PrefixPool:
+    """The prefixes of ``length`` bits that are delegated from ``prefix``, to the classes in ``only`` or to all."""
+
+    prefix: Prefix
+    length: int
+    only: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if not max(1, self.prefix.length) <= self.length < BITS:
+            raise ConfigError(f"prefix pool {self.prefix} has no prefixes of length {self.length}")
+
+
+@dataclass(frozen=True, slots=True)
+class Subnet6:
+    """An IPv6 subnet. It is selected by an interface address, by a relay's link-address, or by ``relays``.
+
+    The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
+    """
+
+    network: Prefix
+    name: str = ""
+    ranges: tuple[Range6, ...] = ()
+    prefix_pools: tuple[PrefixPool, ...] = ()
+    relays: tuple[Prefix, ...] = ()
     profile: Profile = field(default_factory=Profile)
     only: tuple[str, ...] = ()
     interface: str = ""
@@ -415,6 +475,7 @@ class Policy:
     ``serves_links``: serve a client link outside all subnets and that prefix from its own network.
     ``ranges``: the dynamic addresses of networks that have no ranges of their own.
     ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
+    ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -436,6 +497,9 @@ class Policy:
     ranges: tuple[AddressRange, ...] = ()
     relay_interfaces: tuple[str, ...] = ()
     trusts_option_82: bool = False
+    subnets6: tuple[Subnet6, ...] = ()
+    relays6: tuple[Prefix, ...] = ()
+    slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         if self.everyone.options or self.everyone.lease_time_s is not None:
@@ -444,13 +508,16 @@ class Policy:
             if len(mac) != _MAC_SIZE:
                 raise ConfigError(f"denied hardware address {mac.hex(':')} does not have {_MAC_SIZE} bytes")
         _require_unique("class", (each.name for each in self.classes))
-        _require_unique("subnet", (each.name for each in self.subnets))
+        _require_unique("subnet", [each.name for each in self.subnets] + [each.name for each in self.subnets6])
         known = {KNOWN}
         for each in self.classes:
             _require_known(f"class {each.name}", (*each.any_of, *each.all_of, *each.none_of), known)
             known.add(each.name)
         for subnet in self.subnets:
             _require_known(f"subnet {subnet.name}", subnet.only, known)
+        for each6 in self.subnets6:
+            names6 = [*each6.only, *(name for pool in each6.prefix_pools for name in pool.only)]
+            _require_known(f"subnet {each6.name}", names6, known)
         for host in self.reservations:
             _require_known(f"host {host.name}", host.classes, known)
         _require_unique("reserved address", (dotted(r.address) for r in self.reservations if r.address is not None))
@@ -465,6 +532,12 @@ class Policy:
             _require_unique(f"{what} of two hosts,", values)
         names = (name.lower().decode(errors="replace") + where for r, where in places for name in r.hostnames)
         _require_unique("host name", names)
+        object.__setattr__(self, "slots", self._lay_out() if self.subnets6 else None)
+
+    def _lay_out(self) -> SlotPlan:
+        from .ipv6.slot_plan import SlotPlan  # a DHCPv4 server does not load it
+
+        return SlotPlan(self)
 
     def _places(self) -> list[tuple[Reservation, str]]:
         """Pair each reservation with a label of the subnet in which its identifiers must be unique."""
@@ -473,18 +546,26 @@ class Policy:
         for reservation in self.reservations:
             number = subnet_at(reservation.address) if reservation.address is not None else None
             networks = (self.subnets[number].network,) if number is not None else reservation.subnets
-            found += [(reservation, f" in subnet {network}") for network in networks] or [(reservation, "")]
+            places = [f" in subnet {network}" for network in networks]
+            if reservation.address6 is not None:
+                places.append(f" in subnet {address_text(reservation.address6 >> 64 << 64)}/64")
+            found += [(reservation, place) for place in places or [""]]
         return found
 
     @property
     def has_relays(self) -> bool:
         """Whether any relay agent is configured."""
-        return bool(self.relays) or any(subnet.relays for subnet in self.subnets)
+        has_relays6 = bool(self.relays6) or any(subnet.relays for subnet in self.subnets6)
+        return has_relays6 or bool(self.relays) or any(subnet.relays for subnet in self.subnets)
 
     def spans(self) -> list[Span]:
         """Return the addresses of all subnets and reservations."""
         reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
         return [*(subnet.network.span for subnet in self.subnets), *reserved]
+
+    def slot_spans(self) -> tuple[Span, ...]:
+        """Return the slots of all IPv6 ranges, prefix pools and reservations."""
+        return () if self.slots is None else self.slots.spans
 
     def check_against(self, pool: Pool) -> None:
         """Raise :class:`ConfigError` when reservations, subnets or ranges do not fit the pool."""

@@ -17,6 +17,9 @@ MAX_BLOCK_SIZE = 128  # the wire carries the block size in one byte and classic 
 
 _UNUSABLE = (0, 127)  # first octets: "this network", and loopback (RFC 6890)
 _MULTICAST = 224  # and all above, which are reserved
+FIRST_SLOT: Final = (
+    _MULTICAST << 24
+)  # the numbers from here on stand for IPv6 addresses and prefixes (``ipv6/slots.py``)
 _OCTETS: Final = tuple(map(str, range(256)))  # precomputed, since every lease logs an address
 
 

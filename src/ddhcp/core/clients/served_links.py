@@ -100,7 +100,7 @@ class ServedLinks(Component):
         self._reserve_own()
         plan, on_links = self._leases.plan, self._policies.subnets.on_links
         scopes = {scope: network for network in chain(*on_links.values()) for scope in plan.scopes_of(network)}
-        self._demand.is_at_home = (plan.scope_count == 1 and plan.size_of(HOME_SCOPE) > 0) or HOME_SCOPE in scopes
+        self._demand.is_at_home = (plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0) or HOME_SCOPE in scopes
         self._subnets_here = tuple(sorted(scope for scope in scopes if scope and plan.size_of(scope)))
         links = {
             scope: tuple(name for name, networks in on_links.items() if network in networks)

@@ -12,7 +12,7 @@ from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..address_set import AddressSet, Span
 from ..compat.older_versions import plan_digest
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
-from ..pool import Pool
+from ..pool import FIRST_SLOT, Pool
 
 _BYTE: Final = 0xFF
 _HOST: Final = 32  # prefix length of a single address
@@ -39,7 +39,8 @@ class AddressPlan:
 
     Scopes are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Scope 0 is
     the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
-    ``prefix`` is no subnet; its reserved addresses belong to scope 0.
+    ``prefix`` is no subnet; its reserved addresses belong to scope 0. From ``ipv4_scopes`` on, the scopes are the
+    pools of ``slots``, and their addresses are slots.
     """
 
     def __init__(
@@ -51,6 +52,9 @@ class AddressPlan:
         self._policy = policy
         self._skips_edges = pool.block_size > 1  # old clients refuse addresses that end in .0 or .255
         self._reserved = {r.address: r for r in policy.reservations if r.address is not None}
+        self.slots = policy.slots
+        if self.slots is not None:
+            self._reserved.update(self.slots.reserved)
         self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
         self._excepted: dict[BlockIndex, list[int]] = {}  # the addresses of both, by block
         for address in sorted({*self._reserved, *self._infrastructure}):
@@ -59,11 +63,13 @@ class AddressPlan:
         self.scopes = [Scope(HOME_SCOPE, None, ranges, (), bool(ranges) or not policy.ranges)]
         self._class_scopes: dict[ScopeNumber, list[ScopeNumber]] = {}  # by network
         self._add_scopes()
+        self.ipv4_scopes = len(self.scopes)
+        segments = self._make_segments()
+        self._dynamic_spans = self._make_dynamic_spans(segments)
+        self._segments = [*segments, *self._add_ipv6_scopes()]  # first address, last address, scope
         self.scope_count = len(self.scopes)
         self.scope_numbers = [ScopeNumber(number) for number in range(self.scope_count)]
-        self._segments = sorted(self._make_segments())  # first address, last address, scope
         self._firsts = [first for first, _, _ in self._segments]
-        self._dynamic_spans = self._make_dynamic_spans()
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
         self._longer = self._longer_leases()
@@ -101,11 +107,12 @@ class AddressPlan:
     def _make_segments(self) -> list[tuple[int, int, ScopeNumber]]:
         """Assign each address to one scope: a class's ranges first, then a subnet, then the rest of the pool."""
         segments: list[tuple[int, int, ScopeNumber]] = []
-        for number, scope in zip(self.scope_numbers, self.scopes, strict=True):
+        numbered = [(ScopeNumber(number), scope) for number, scope in enumerate(self.scopes)]
+        for number, scope in numbered:
             if scope.network != number:
                 segments += [(first, last, number) for first, last in _as_set(scope.ranges).spans]
         taken = AddressSet([(first, last) for first, last, _ in segments])
-        for number, scope in zip(self.scope_numbers, self.scopes, strict=True):
+        for number, scope in numbered:
             if scope.network == number and scope.subnet is not None:
                 network = scope.subnet.network
                 segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
@@ -115,12 +122,23 @@ class AddressPlan:
             beside = [(address, address) for address in self._reserved if address in around]
             for low, high in AddressSet([self.prefix.span, *beside]).spans:
                 segments += [(first, last, HOME_SCOPE) for first, last in taken.gaps(low, high)]
-        return segments
+        return sorted(segments)
 
-    def _make_dynamic_spans(self) -> list[list[Span]]:
-        allowed = [self._allowed(scope) for scope in self.scope_numbers]
+    def _add_ipv6_scopes(self) -> list[tuple[int, int, ScopeNumber]]:
+        """Add a scope for each IPv6 pool, as a subnet of its own. Returns their segments."""
+        if self.slots is None:
+            return []
+        for pool, spans in zip(self.slots.pools, self.slots.dynamic, strict=True):
+            profile = self.slots.subnets[pool.subnet].profile if pool.length else self._policy.everyone
+            subnet = Subnet(Network(FIRST_SLOT), profile=profile)
+            self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, (), pool.only, bool(spans)))
+            self._dynamic_spans.append(spans)
+        return [(run.first, run.last, ScopeNumber(self.ipv4_scopes + run.pool)) for run in self.slots.runs]
+
+    def _make_dynamic_spans(self, segments: list[tuple[int, int, ScopeNumber]]) -> list[list[Span]]:
+        allowed = [self._allowed(ScopeNumber(scope)) for scope in range(len(self.scopes))]
         spans: list[list[Span]] = [[] for _ in self.scopes]
-        for first, last, number in self._segments:
+        for first, last, number in segments:
             spans[number] += allowed[number].within(first, last)
         return spans
 
@@ -142,8 +160,8 @@ class AddressPlan:
         return subnet.network if subnet is not None else self.prefix
 
     def subnet_scopes(self) -> list[ScopeNumber]:
-        """Return the scopes of all subnets, including scope 0 (the rest of the pool) unless it is empty."""
-        return sorted({self.scopes[scope].network for _, _, scope in self._segments})
+        """Return the scopes of all IPv4 subnets, including scope 0 (the rest of the pool) unless it is empty."""
+        return sorted({self.scopes[scope].network for _, _, scope in self._segments if scope < self.ipv4_scopes})
 
     def longest_lease_s(self, scope: ScopeNumber, default_s: int) -> int:
         """Return the longest lease that a client can get in a scope's subnet, given the default lease time."""
@@ -157,7 +175,7 @@ class AddressPlan:
     def _longer_leases(self) -> dict[ScopeNumber | None, int]:
         """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
         groups = [(each.profile, each.subnets) for each in self._policy.classes]
-        groups += [(each.profile, each.subnets) for each in self._policy.reservations if each.address is None]
+        groups += [(each.profile, each.subnets) for each in self._policy.reservations if self._may_be_dynamic(each)]
         found: dict[ScopeNumber | None, int] = {}
         for profile, networks in groups:
             # A network that is no subnet here may enclose several.
@@ -169,12 +187,15 @@ class AddressPlan:
                 found[scope] = max(found.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
         return found
 
+    def _may_be_dynamic(self, host: Reservation) -> bool:
+        return host.address is None or self.slots is not None
+
     def _count_sizes(self) -> list[int]:
         sizes = [0] * self.scope_count
         for scope, spans in enumerate(self._dynamic_spans):
             for first, last in spans:
                 edges = (last >> 8) - ((first - 1) >> 8) + ((last + 1) >> 8) - (first >> 8)
-                sizes[scope] += last - first + 1 - (edges if self._skips_edges else 0)
+                sizes[scope] += last - first + 1 - (edges if self._skips_edges and first < FIRST_SLOT else 0)
         for addresses in self._excepted.values():
             for address in addresses:
                 if address in self._dynamic and not self._is_edge(address):
@@ -271,7 +292,7 @@ class AddressPlan:
         return address in self._dynamic
 
     def _is_edge(self, address: int) -> bool:
-        return self._skips_edges and address & _BYTE in (0, _BYTE)
+        return self._skips_edges and address & _BYTE in (0, _BYTE) and address < FIRST_SLOT
 
 
 def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:

@@ -109,7 +109,7 @@ class PolicyResolver(Component):
         self.subnets.configure()
         self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
         self._has_one_network = policy.serves_prefix and len(plan.subnet_scopes()) <= 1
-        self._has_no_rules = not (policy.reservations or policy.classes) and plan.scope_count == 1
+        self._has_no_rules = not (policy.reservations or policy.classes) and plan.ipv4_scopes == 1
 
     def _profiles(self) -> Iterable[Profile]:
         policy = self._policy

@@ -39,7 +39,9 @@ class SubnetSelector(Component):
         self.on_links: dict[str, tuple[ScopeNumber, ...]] = {}
         self._local: set[ScopeNumber] = set()
         self._only = [self.classes.of(scope.only) for scope in plan.scopes]
-        self._scopes = {at: plan.scopes_of(at) for at in plan.scope_numbers if plan.scopes[at].network == at}
+        self._scopes = {
+            at: plan.scopes_of(at) for at in plan.scope_numbers[: plan.ipv4_scopes] if plan.scopes[at].network == at
+        }
         self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(HOME_SCOPE))
         self._by_interface: dict[str, list[ScopeNumber]] = {}
         self._by_relay: dict[int, dict[int, list[ScopeNumber]]] = {}  # by host bits, then by prefix
@@ -68,7 +70,7 @@ class SubnetSelector(Component):
         if found:
             is_beside = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
             return (*found, HOME_SCOPE) if is_beside else found
-        may_be_anywhere = plan.scope_count == 1 and not is_any_in_prefix  # as with the classic daemon
+        may_be_anywhere = plan.ipv4_scopes == 1 and not is_any_in_prefix  # as with the classic daemon
         return (HOME_SCOPE,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
@@ -114,7 +116,7 @@ class SubnetSelector(Component):
         if request.giaddr and self.accepts_relay(request.giaddr):  # any other is on the link, and selects nothing
             selected = request.link_selection or selected
             if selected is None:
-                if plan.scope_count == 1 and self._has_rest:
+                if plan.ipv4_scopes == 1 and self._has_rest:
                     return (HOME_SCOPE,)
                 if behind := self._behind(request.giaddr):
                     return behind
@@ -123,7 +125,7 @@ class SubnetSelector(Component):
             network = plan.network_at(selected)
             return () if network is None else (network,)
         is_direct = is_unicast and not request.giaddr
-        if is_direct and request.ciaddr and request.requested_address is None and plan.scope_count > 1:
+        if is_direct and request.ciaddr and request.requested_address is None and plan.ipv4_scopes > 1:
             network = plan.network_at(request.ciaddr)
             if network is not None and self._is_relayed(network):  # a unicast renewal bypasses the relay
                 return (network,)

@@ -1,0 +1,205 @@
+"""Lay out the IPv6 ranges, prefix pools and reservations of a policy in slots."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from ..address_set import AddressSet, Span, merge_spans
+from .prefix import BITS, Prefix, Range6
+from .slots import (
+    PAGE_SIZE,
+    SCATTERED,
+    SCATTERED_FROM,
+    page_slot,
+    scattered_address,
+    scattered_page_slot,
+    slot_of,
+    slot_spans,
+)
+
+if TYPE_CHECKING:
+    from ..policy import Policy, Reservation, Subnet6
+
+MAX_RANGE: Final = SCATTERED  # of a larger range, the first so many addresses are used
+MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
+NO_SUBNET: Final = -1
+# RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
+_RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))
+_TAG_KIND: Final = 255  # in place of a prefix length
+# Where slots coincide, the lower rank has them, and within a rank the shorter run.
+_RESERVED: Final = 0
+_OF_CLASS: Final = 1
+_ORDINARY: Final = 2
+
+
+@dataclass(slots=True, frozen=True)
+class Pool6:
+    """Addresses or prefixes that serve the same clients, and so form a scope.
+
+    ``subnet``: a position in ``Policy.subnets6``; ``NO_SUBNET`` for the reserved prefixes outside all pools.
+    ``length``: 128 for addresses. ``only``: the classes that it serves; empty for all.
+    """
+
+    subnet: int
+    length: int
+    only: tuple[str, ...] = ()
+    is_class_range: bool = False
+
+
+@dataclass(slots=True, frozen=True)
+class Run:
+    """Neighbouring slots of one pool.
+
+    ``base``: the address of the first. If it ``is_scattered``, the /64 plus the number of the first.
+    """
+
+    first: int
+    last: int
+    pool: int
+    base: int
+    length: int
+    rank: int
+    is_scattered: bool = False
+
+    def address_at(self, slot: int) -> int:
+        """Return the address, or the first address of the prefix, that a slot stands for."""
+        if self.is_scattered:
+            return scattered_address(self.base >> 64, self.base % SCATTERED + slot - self.first)
+        return self.base + ((slot - self.first) << (BITS - self.length))
+
+    def part(self, first: int, last: int) -> Run:
+        """Return the run of some of these slots."""
+        base = self.base + ((first - self.first) << (BITS - self.length))
+        return Run(first, last, self.pool, base, self.length, self.rank, self.is_scattered)
+
+
+def tag_of(network: Prefix) -> int:
+    """Return a slot number that names a subnet to peers."""
+    return page_slot(_TAG_KIND, network.first)
+
+
+class SlotPlan:
+    """Maps slots to the pools, addresses and reservations of a policy.
+
+    ``pools_of``: by subnet, its pools in the order of preference. ``dynamic``: by pool, its slots for any client.
+    ``reserved``: by slot. ``spans``: all slots.
+    """
+
+    def __init__(self, policy: Policy) -> None:
+        self.subnets = policy.subnets6
+        self._order = sorted(range(len(self.subnets)), key=lambda number: self.subnets[number].network.first)
+        self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
+        self.pools = [Pool6(NO_SUBNET, 0)]
+        self.pools_of: list[list[int]] = [[] for _ in self.subnets]
+        self.reserved: dict[int, Reservation] = {}
+        self._runs: list[Run] = []
+        self._firsts: list[int] = []
+        wanted = self._dynamic_runs(policy)
+        self._place(wanted)
+        if outside := self._reserved_runs(policy):
+            self._place([*outside, *wanted])
+        self.dynamic: list[list[Span]] = [[] for _ in self.pools]
+        for run in self._runs:
+            if run.rank != _RESERVED:
+                self.dynamic[run.pool].append((run.first, run.last))
+        self.spans = merge_spans([(run.first, run.last) for run in self._runs])
+
+    @property
+    def runs(self) -> list[Run]:
+        """All runs of slots, ascending."""
+        return self._runs
+
+    def subnet_at(self, address: int) -> int | None:
+        """Return the position of the subnet that contains an address."""
+        at = bisect_right(self._subnet_firsts, address) - 1
+        return self._order[at] if at >= 0 and address in self.subnets[self._order[at]].network else None
+
+    def run_at(self, slot: int) -> Run | None:
+        """Return the run that contains a slot."""
+        at = bisect_right(self._firsts, slot) - 1
+        return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
+
+    def slot_of(self, address: int, length: int) -> int | None:
+        """Return the slot of an address or prefix, if the policy provides for it."""
+        slot = slot_of(address, length)
+        run = self.run_at(slot)
+        return slot if run is not None and run.length == length and run.address_at(slot) == address else None
+
+    def _add_pool(self, pool: Pool6) -> int:
+        self.pools_of[pool.subnet].append(len(self.pools))
+        self.pools.append(pool)
+        return len(self.pools) - 1
+
+    def _dynamic_runs(self, policy: Policy) -> list[Run]:
+        runs: list[Run] = []
+        for client_class in policy.classes:
+            by_subnet: dict[int, list[Range6]] = {}
+            for addresses in client_class.ranges6:
+                if (found := self.subnet_at(addresses.first)) is not None:
+                    by_subnet.setdefault(found, []).append(addresses)
+            for number, ranges in by_subnet.items():
+                pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
+                runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool, _OF_CLASS)]
+        fixed = [host.prefix6 for host in policy.reservations if host.prefix6 is not None]
+        for number, subnet in enumerate(self.subnets):
+            pool = self._add_pool(Pool6(number, BITS, subnet.only))
+            whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
+            runs += [run for each in subnet.ranges or whole for run in _address_runs(subnet, each, pool, _ORDINARY)]
+        holes: dict[int, AddressSet] = {}  # by length: what no delegated prefix may overlap
+        for number, subnet in enumerate(self.subnets):
+            for each in sorted(subnet.prefix_pools, key=lambda x: not x.only):
+                if each.length not in holes:
+                    others = [*(x.network for x in self.subnets), *(x for x in fixed if x.length != each.length)]
+                    mask = (1 << (BITS - each.length)) - 1
+                    holes[each.length] = AddressSet([(x.first & ~mask, x.last | mask) for x in others])
+                pool = self._add_pool(Pool6(number, each.length, each.only))
+                last = min(each.prefix.last, each.prefix.first + (MAX_PREFIXES << (BITS - each.length)) - 1)
+                for low, high in holes[each.length].gaps(each.prefix.first, last):
+                    runs += _linear_runs(low, high, each.length, pool, _ORDINARY)
+        return runs
+
+    def _reserved_runs(self, policy: Policy) -> list[Run]:
+        """Note all reservations, and return the runs of those outside the pools."""
+        runs: list[Run] = []
+        for host in policy.reservations:
+            wanted: list[tuple[int, int, int]] = []
+            if host.address6 is not None and (number := self.subnet_at(host.address6)) is not None:
+                pool = next(x for x in self.pools_of[number] if not self.pools[x].is_class_range)
+                wanted.append((host.address6, BITS, pool))
+            if host.prefix6 is not None:
+                wanted.append((host.prefix6.first, host.prefix6.length, 0))
+            for address, length, pool in wanted:
+                slot = slot_of(address, length)
+                if self.reserved.setdefault(slot, host) is host and self.slot_of(address, length) is None:
+                    runs.append(Run(slot, slot, pool, address, length, _RESERVED))
+        return runs
+
+    def _place(self, wanted: list[Run]) -> None:
+        """Keep the runs, each without the slots of those that precede it."""
+        runs: list[Run] = []
+        firsts: list[int] = []
+        for run in sorted(wanted, key=lambda x: (x.rank, x.last - x.first, x.base, x.length)):
+            near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
+            for first, last in AddressSet([(x.first, x.last) for x in near]).gaps(run.first, run.last):
+                at = bisect_right(firsts, first)
+                firsts.insert(at, first)
+                runs.insert(at, run.part(first, last))
+        self._runs, self._firsts = runs, firsts
+
+
+def _linear_runs(first: int, last: int, length: int, pool: int, rank: int) -> list[Run]:
+    return [Run(low, high, pool, base, length, rank) for low, high, base in slot_spans(first, last, length)]
+
+
+def _address_runs(subnet: Subnet6, addresses: Range6, pool: int, rank: int) -> list[Run]:
+    """Return the dynamic addresses of a range: the scattered ones of its /64 if it has them all, else its first."""
+    network = addresses.first >> 64 << 64
+    if network + SCATTERED_FROM in addresses and network + 2 * SCATTERED_FROM - 1 in addresses:
+        pages = [(page, scattered_page_slot(network >> 64, page)) for page in range(SCATTERED // PAGE_SIZE)]
+        return [Run(x, x + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, rank, True) for page, x in pages]
+    reserved = [(at + low, at + high) for at in (network, network + (1 << 64)) for low, high in _RESERVED_IDS]
+    holes = AddressSet([*reserved, (subnet.network.first, subnet.network.first)])
+    gaps = holes.gaps(addresses.first, min(addresses.last, addresses.first + MAX_RANGE - 1))
+    return [run for low, high in gaps for run in _linear_runs(low, high, BITS, pool, rank)]

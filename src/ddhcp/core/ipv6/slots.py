@@ -1,0 +1,79 @@
+"""Map IPv6 addresses and prefixes to slots: the 32-bit numbers under which the lease table keeps them.
+
+Slots lie above all IPv4 host addresses, so claims, replication, roaming and the store treat both families alike. The
+mapping depends on nothing but the address and its length. Nodes thus agree on it whatever their configuration, and two
+clients cannot get one address under different slots. Two addresses may share a slot, and then exclude each other.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final
+
+from ...primitives.digests import blake2b
+from ..pool import FIRST_SLOT
+from .prefix import BITS
+
+PAGE_BITS: Final = 16
+PAGE_SIZE: Final = 1 << PAGE_BITS  # so many neighbouring addresses or prefixes have neighbouring slots
+SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
+_PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE
+
+# Scattered interface identifiers begin with the bits 01, unlike all reserved ones (RFC 5453) and hand-written ones.
+SCATTERED_FROM: Final = 1 << 62
+_MASK: Final = SCATTERED_FROM - 1
+_FACTOR: Final = 0x1E3779B97F4A7C15  # odd, and so invertible
+_INVERSE: Final = pow(_FACTOR, -1, SCATTERED_FROM)
+_HALF: Final = 31
+_SCATTERED_KIND: Final = 0  # in place of a prefix length
+
+
+def _hash(kind: int, number: int) -> int:
+    return int.from_bytes(blake2b((kind << BITS | number).to_bytes(17, "big"), digest_size=8).digest(), "big")
+
+
+@lru_cache(maxsize=4096)
+def page_slot(length: int, page: int) -> int:
+    """Return the first slot of a page of the prefixes of one length."""
+    return FIRST_SLOT + _hash(length, page) % _PLACES
+
+
+def scattered_page_slot(network: int, page: int) -> int:
+    """Return the first slot of a page of the scattered addresses of a /64, given by its upper 64 bits."""
+    return page_slot(_SCATTERED_KIND, network << 64 | page)
+
+
+@lru_cache(maxsize=4096)
+def _key(network: int) -> int:
+    return _hash(BITS + 1, network) & _MASK
+
+
+def scattered_address(network: int, number: int) -> int:
+    """Return one of the ``SCATTERED`` addresses of a /64. Scanning its neighbours finds no other (RFC 7707)."""
+    value = (number ^ _key(network)) * _FACTOR & _MASK
+    value = (value ^ value >> _HALF) * _FACTOR & _MASK
+    return network << 64 | SCATTERED_FROM | value
+
+
+def slot_of(address: int, length: int) -> int:
+    """Return the slot of an address (``length`` 128) or a prefix."""
+    if length == BITS and (address >> 62) & 3 == 1:
+        network = address >> 64
+        value = address * _INVERSE & _MASK
+        number = ((value ^ value >> _HALF) * _INVERSE & _MASK) ^ _key(network)
+        if number < SCATTERED:
+            return scattered_page_slot(network, number >> PAGE_BITS) + number % PAGE_SIZE
+    unit = address >> (BITS - length)
+    return page_slot(length, unit >> PAGE_BITS) + unit % PAGE_SIZE
+
+
+def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]:
+    """Return first slot, last slot and first address of each page's part of the prefixes from ``first`` to ``last``."""
+    shift = BITS - length
+    low, high = first >> shift, last >> shift
+    found = []
+    for page in range(low >> PAGE_BITS, (high >> PAGE_BITS) + 1):
+        begin, end = max(low, page << PAGE_BITS), min(high, (page << PAGE_BITS) + PAGE_SIZE - 1)
+        slot = page_slot(length, page) + begin % PAGE_SIZE
+        found.append((slot, slot + end - begin, begin << shift))
+    return found
