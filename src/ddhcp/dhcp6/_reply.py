@@ -1,0 +1,60 @@
+"""Build a server's answer, and select its port (RFC 8415 18.3, 19.3)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from . import constants as c
+from ._ia import Ia
+from ._message import Message, Relay
+from ._wire import OPTION_HEADER_SIZE, pack_option, pack_status, read_codes
+
+MAX_REPLY_OPTIONS: Final = 32768  # bytes; with the largest request mirrored, the reply still fits into a datagram
+
+
+def build_reply(
+    request: Message,
+    kind: int,
+    server_id: bytes,
+    ias: list[Ia],
+    options: dict[int, bytes],
+    status: int | None = None,
+) -> bytes:
+    """Encode the Advertise or Reply to ``request``, inside a Relay-reply for each of its relays.
+
+    All ``options`` are sent, up to :data:`MAX_REPLY_OPTIONS`. ``status``: the status code of the whole message.
+    """
+    parts = [(kind << 24 | request.xid).to_bytes(4, "big")]
+    client_id = request.client_id
+    if client_id:
+        parts.append(pack_option(c.OPT_CLIENT_ID, client_id))
+    parts.append(pack_option(c.OPT_SERVER_ID, server_id))
+    if status is not None:
+        parts.append(pack_status(status))
+    for ia in ias:
+        parts.append(ia.encode())
+    room = MAX_REPLY_OPTIONS
+    for code, value in options.items():
+        size = OPTION_HEADER_SIZE + len(value)
+        if size <= room:
+            room -= size
+            parts.append(pack_option(code, value))
+    data = b"".join(parts)
+    for relay in reversed(request.relays):
+        data = _mirrored(relay).wrap(c.RELAY_REPLY, data)
+    return data
+
+
+def _mirrored(relay: Relay) -> Relay:
+    """Return the level with the options that go back: Interface-Id, Relay Source Port, and those it asks for."""
+    sent = relay.options
+    codes = (c.OPT_INTERFACE_ID, c.OPT_RELAY_PORT, *read_codes(sent.get(c.OPT_ECHO_REQUEST, b"")))
+    echoed = {code: sent[code] for code in codes if code in sent}
+    return Relay(relay.hop_count, relay.link_address, relay.peer_address, echoed)
+
+
+def reply_port(request: Message, source_port: int) -> int:
+    """Return the UDP port to answer to. A relay may ask for the one that it sent from (RFC 8357 5.2)."""
+    if not request.relays:
+        return c.CLIENT_PORT
+    return source_port if source_port and c.OPT_RELAY_PORT in request.relays[0].options else c.SERVER_PORT
