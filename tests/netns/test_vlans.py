@@ -96,9 +96,10 @@ def test_either_server_alone_serves_all_subnets(site: Mesh, tmp_path: Path, dead
 
     def is_shared() -> bool:
         rows = [row for server in (0, 1) for row in ctl(site, server, "subnets")["subnets"]]
-        return len(rows) == 2 * len(NETWORKS) and all(row["used"] and len(row["servers"]) == 2 for row in rows)
+        ready = [row for row in rows if row["used"] and row["free_here"] and len(row["servers"]) == 2]
+        return len(ready) == 2 * len(NETWORKS)
 
-    wait_until(is_shared, PATIENCE_S, "all subnets at both servers", poll_s=1)
+    wait_until(is_shared, PATIENCE_S, "leases and free addresses of all subnets at both servers", poll_s=1)
     site.nodes[dead].stop(signal.SIGKILL)
     seen = {client: len(site.clients.events(client)) for client in bound}
     for client in bound:

@@ -130,7 +130,8 @@ class AddressBalancer(Component):
             count = min((ours - theirs) // 2, PLENTY - theirs)
             if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(scope)):
                 continue
-            if now < peer.transferred_at + RETRY_S:  # it may be handing over before it stops
+            # It may be handing over before it stops. Then it keeps some, so a partner with none is not made to wait.
+            if theirs and now < peer.transferred_at + RETRY_S:
                 self._retry_later(scope, now)
                 continue
             lacking = count - leases.free_in_scope(scope)

@@ -30,7 +30,10 @@ class SubnetUsage:
 
 @dataclass(slots=True)
 class SubnetView:
-    """A subnet with its effective settings. ``servers``: the server link addresses of the nodes that serve it."""
+    """A subnet with its effective settings. ``servers``: the server link addresses of the nodes that serve it.
+
+    ``free_here``: the free addresses that this node can lease without a peer and without claiming a block.
+    """
 
     name: str
     usage: SubnetUsage
@@ -42,6 +45,7 @@ class SubnetView:
     interfaces: list[str]
     relays: tuple[Network, ...]
     servers: list[NodeIdentity]
+    free_here: int
 
 
 class SubnetInspection(Component):
@@ -100,6 +104,7 @@ class SubnetInspection(Component):
             interfaces=interfaces,
             relays=subnet.relays if subnet is not None else (),
             servers=[context.address, *servers] if usage.is_served else servers,
+            free_here=sum(map(self._leases.free_in_scope, plan.scopes_of(usage.scope))),
         )
 
     def _lease_time_s(self, scope: ScopeNumber) -> int:

@@ -123,10 +123,15 @@ class SubnetExchange(Component):
         self._lists = {digest: each for digest, each in self._lists.items() if digest in used}
 
     def _note_digest(self, peer: Peer, digest: bytes, now: float) -> None:
-        if digest != peer.subnets_digest:
-            peer.subnets_digest = digest
-            self._requests.pop(peer.address, None)
-            self._apply(peer, now)
+        before, peer.subnets_digest = peer.subnets_digest, digest
+        if digest == before:
+            return
+        self._requests.pop(peer.address, None)
+        self._apply(peer, now)
+        # Digests have no order, so this one may come from a delayed message. A partner that seems not to serve a
+        # subnet gets none of its addresses, and may send no other digest for hours: ask it.
+        if before and peer.partner_address and peer.address not in self._requests:
+            self._send(_Request(peer), now)
 
     def _apply(self, peer: Peer, now: float) -> None:
         """Update a peer from its subnet list, and request what is still missing."""

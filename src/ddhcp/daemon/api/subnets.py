@@ -33,6 +33,7 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
             "size": view.usage.size,
             "used": view.usage.used,
             "free": view.usage.free,
+            "free_here": view.free_here,
             "reservations": view.reservations,
             "lease_time_s": view.lease_time_s,
             "routers": list(map(dotted, view.routers)),

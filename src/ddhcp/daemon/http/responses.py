@@ -353,6 +353,7 @@ SUBNET = record(
     size=unsigned("Assignable addresses"),
     used=unsigned("Addresses in use on all nodes"),
     free=unsigned(),
+    free_here=unsigned("Free addresses that this node can lease without its peers"),
     reservations=unsigned(),
     lease_time_s=unsigned("4294967295 means infinite"),
     interfaces=array(string()),
