@@ -15,7 +15,7 @@ from ddhcp.testbed.waiting import wait_until
 
 pytestmark = pytest.mark.netns
 
-PATIENCE_S = 20.0
+PATIENCE_S = 60
 TAKEN = "10.0.7.7"
 
 

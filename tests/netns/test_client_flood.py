@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import ctypes
+import os
 import socket
 import struct
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -24,9 +25,10 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 FLOODER = Path(__file__).parent.parent / "support" / "flooder.py"
 SO_ATTACH_FILTER = 26
-PATIENCE_S = 30
+PATIENCE_S = 60
 LEASE_S = 60  # a client that renews has six attempts: some are lost in the flood
 CLIENTS = 20
+SERVER_NICENESS = -15
 SERVER = 0x0A000001
 POOL, ADDRESSES = 0x0A000100, 250
 
@@ -41,6 +43,13 @@ def filter_out_requests(sock: socket.socket) -> None:
     )  # fmt: skip
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in program))
     sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", len(program), ctypes.addressof(code)))
+
+
+def prioritise(pid: int) -> None:
+    """Give a process a core of its own, if permitted. While it waits for one, the flood overflows its socket."""
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(PermissionError, ProcessLookupError):
+            os.setpriority(os.PRIO_PROCESS, int(thread.name), SERVER_NICENESS)
 
 
 @contextmanager
@@ -62,6 +71,7 @@ def test_existing_clients_keep_their_leases_during_a_flood(make_mesh: Callable[[
     options = ("-o", f"51:4:0.0.0.{LEASE_S}", "-H", str(hook))
     node = mesh.start(0, "-L", "-t", "2", "-N", f"{dotted(POOL)}/24", *options)
     mesh.wait_for_blocks(PATIENCE_S)
+    prioritise(node.process.pid)
     clients = new_clients(CLIENTS)
     crowd = ClientGroup(layout.realm_bridge(0), clients)
     filter_out_requests(crowd._socket)

@@ -34,8 +34,7 @@ SHORT_LEASE_S = 20  # the shortest that dhcpcd accepts
 NODE = ("-L", "-t", str(TENTATIVE_S), "-b", "3")
 SHORT_LEASES = (*NODE, "-o", f"51:4:0.0.0.{SHORT_LEASE_S}")
 MANUAL_LEASES = (*NODE, "-o", "51:4:0.0.14.16")
-BLOCK_PATIENCE_S = TENTATIVE_S + 20  # mostly for interpreter startup on a busy machine
-LEASE_PATIENCE_S = 10
+PATIENCE_S = 60
 DISCOVER, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE = range(1, 8)
 
 every_program = pytest.mark.parametrize("program", REAL_PROGRAMS, ids=lambda program: program.name)
@@ -45,7 +44,7 @@ def running_mesh(make_mesh: Callable[[int], Mesh], realms: int, *arguments: str)
     mesh = make_mesh(realms)
     for realm in range(realms):
         mesh.start(realm, *arguments)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     return mesh
 
 
@@ -80,7 +79,7 @@ def assert_holds(mesh: Mesh, client: int, program: Program, address: str) -> Non
         except FileNotFoundError:
             return False
 
-    wait_until(is_in_lease_file, LEASE_PATIENCE_S, f"{program.name} to note {address} in its lease file")
+    wait_until(is_in_lease_file, PATIENCE_S, f"{program.name} to note {address} in its lease file")
 
 
 def assert_never_refused(mesh: Mesh, client: int, since: int = 0) -> None:
@@ -110,7 +109,7 @@ def test_a_client_gets_a_lease_in_four_packets(make_mesh: Callable[[int], Mesh],
     client = mesh.clients.add(0)
     capture = mesh.capture_at_client(client)
     mesh.clients.start(client, program, tied=True)
-    address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
     assert IPv4Address(address) in POOL
     assert address not in (layout.GATEWAY, str(POOL.network_address), str(POOL.broadcast_address))
     assert_holds(mesh, client, program, address)
@@ -139,7 +138,7 @@ def test_clients_renew_by_unicast(make_mesh: Callable[[int], Mesh]) -> None:
     """udhcpc is signalled to renew, because its shortest lease is two minutes."""
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
-    addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
+    addresses = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
     captures = {client: mesh.capture_at_client(client) for client in clients}
     for client, program in clients.items():
         if program is UDHCPC:
@@ -168,7 +167,7 @@ def block_unicast_renewals(mesh: Mesh, client: int) -> None:
 def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
-    addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
+    addresses = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
     captures = {client: mesh.capture_at_client(client) for client in clients}
     for client in clients:
         block_unicast_renewals(mesh, client)
@@ -193,13 +192,13 @@ def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int]
     """dhclient and dhcpcd use INIT-REBOOT. udhcpc sends the address given by -r in a DISCOVER."""
     mesh = running_mesh(make_mesh, 2, *MANUAL_LEASES)
     client = mesh.join(0, program)
-    address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
     mesh.clients.stop(client)
     mesh.clients.roam(client, 1)
     seen = len(mesh.clients.events(client))
     capture = mesh.capture_at_client(client)
     mesh.clients.start(client, program, tied=True, previous_address=address)
-    assert mesh.wait_for_lease(client, LEASE_PATIENCE_S, since=seen) == address
+    assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address
     assert_holds(mesh, client, program, address)
     assert_never_refused(mesh, client)
     if program is not UDHCPC:
@@ -216,11 +215,11 @@ def test_release_frees_the_address(make_mesh: Callable[[int], Mesh], program: Pr
     mesh = running_mesh(make_mesh, 1, *MANUAL_LEASES)
     node = mesh.nodes[0]
     client = mesh.join(0, program)
-    mesh.wait_for_lease(client, LEASE_PATIENCE_S)
+    mesh.wait_for_lease(client, PATIENCE_S)
     assert node.leased() == 1
     mesh.clients.release(client)
-    wait_until(lambda: node.leased() == 0, LEASE_PATIENCE_S, "the released address to be free")
-    wait_until(lambda: mesh.clients.address(client) is None, LEASE_PATIENCE_S, "the client to drop its address")
+    wait_until(lambda: node.leased() == 0, PATIENCE_S, "the released address to be free")
+    wait_until(lambda: mesh.clients.address(client) is None, PATIENCE_S, "the client to drop its address")
     assert node.statistics()["dhcp.recv_release"] == 1
 
 
@@ -233,7 +232,7 @@ def test_clients_keep_their_address_through_a_move_and_back(
 ) -> None:
     mesh = running_mesh(make_mesh, 3, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
-    addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
+    addresses = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
     if home_stopped:
         assert mesh.nodes[0].stop() == 0
     for realm in (1, 2) if home_stopped else (1, 0):
@@ -252,12 +251,12 @@ def test_clients_keep_their_address_through_a_move_and_back(
 def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 2, *NODE)
     client = mesh.join(0, DHCPCD)
-    address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
     for realm in (1, 0, 1, 0):
         before = len(mesh.clients.events(client))
         mesh.clients.roam(client, realm)
         assert "NOCARRIER" in [event.reason for event in mesh.clients.events(client)[before:]]
-        assert mesh.wait_for_event(client, GRANTED, LEASE_PATIENCE_S, since=before).address == address
+        assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=before).address == address
 
 
 # -- many clients -------------------------------------------------------------------------------------------

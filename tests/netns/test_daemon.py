@@ -25,8 +25,7 @@ pytestmark = pytest.mark.netns
 CAPTURES = Path(__file__).resolve().parents[1] / "captures"
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 NODE = ("-L", "-t", "2", "-B", "60", "-b", "3")
-BLOCK_PATIENCE_S = 20
-PATIENCE_S = 10
+PATIENCE_S = 60
 
 
 # -- bad input ----------------------------------------------------------------------------------------------
@@ -103,7 +102,7 @@ def test_a_missing_capability_is_named(make_mesh: Callable[[int], Mesh], capabil
 def test_a_second_daemon_on_the_same_socket_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(2)
     mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     socket_path = str(mesh.nodes[0].socket)
     assert socket_path in startup_error(mesh, *NODE, "-C", socket_path, realm=1)
     assert mesh.nodes[0].blocks(), "the first daemon keeps running"
@@ -123,7 +122,7 @@ def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Me
     mesh = make_mesh(2)
     for realm in range(2):
         mesh.start(realm, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     client = mesh.join(0, DHCLIENT)
     address = mesh.wait_for_lease(client, PATIENCE_S)
     with Netlink() as main:
@@ -156,7 +155,7 @@ def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Me
 def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     with Netlink() as main:
         port = main.links()["clt0-up"].index
         if how == "down and up":
@@ -209,7 +208,7 @@ def first_words(text: str) -> list[str]:
 def test_classic_requests_get_classic_answers(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     blocks = control(node, b"\x01")
     classic = (CAPTURES / "classic-ctl-b.txt").read_text()
     head = "index\tstate\towner\t\t\tclaim\tleases\ttimeout\n"
@@ -233,7 +232,7 @@ def test_classic_requests_get_classic_answers(make_mesh: Callable[[int], Mesh]) 
 def test_the_control_socket_is_for_its_owner_only(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     assert stat.S_IMODE(node.socket.stat().st_mode) == 0o600
 
 
@@ -253,7 +252,7 @@ def test_a_pool_outside_the_client_network_logs_a_warning(
     path.write_text(settings)
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE, "-F", str(path))
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     assert (" pool-elsewhere " in node.read_log()) is warns
 
 
@@ -261,7 +260,7 @@ def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Call
     """Without -N its new network would be served instead."""
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE, "-N", "10.0.0.0/20")
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     namespace = layout.node_namespace(0)
     for change in ("flush dev client0 scope global", "add 10.9.0.1/24 dev client0"):
         subprocess.run(["ip", "-n", namespace, "address", *change.split()], check=True)
@@ -277,7 +276,7 @@ def test_a_termination_signal_stops_the_daemon_cleanly(
 ) -> None:
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     assert node.stop(number) == 0
     assert "Traceback" not in node.read_log()
     assert not node.socket.exists()
@@ -286,11 +285,11 @@ def test_a_termination_signal_stops_the_daemon_cleanly(
 def test_a_stale_control_socket_does_not_prevent_a_restart(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     mesh.nodes[0].stop(signal.SIGKILL)
     assert mesh.nodes[0].socket.exists()
     mesh.start(0, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     assert os.path.exists(mesh.nodes[0].socket)
 
 

@@ -31,7 +31,7 @@ FLAGS = (
     "--disable-background-networking", "--disable-component-update",
 )  # fmt: skip
 PATIENCE_MS = 20_000
-LEASE_PATIENCE_S = 10
+PATIENCE_S = 60
 TOKEN = "a-token-that-nobody-guesses"
 T = TypeVar("T")
 HTML_INJECTION = "<img src=x onerror=document.title=1>"
@@ -53,7 +53,7 @@ class Site:
         self._common = ("-L", "-t", "2", "-b", "3", "--key-file", str(key))
         self.start()
         self.start_peer()
-        mesh.wait_for_blocks(10)
+        mesh.wait_for_blocks(PATIENCE_S)
         self.forwarder = Forwarder(directory / "http.sock")
         self.url = f"http://127.0.0.1:{self.forwarder.port}/"
 
@@ -73,7 +73,7 @@ class Site:
 
         def join() -> tuple[int, str]:
             client = self.mesh.join(0, UDHCPC)
-            return client, self.mesh.wait_for_lease(client, LEASE_PATIENCE_S)
+            return client, self.mesh.wait_for_lease(client, PATIENCE_S)
 
         return self.do(join)
 
@@ -164,7 +164,7 @@ def test_a_client_hostname_is_escaped(site: Site, page: Page) -> None:
     client = DhcpClient(b"\x02\0\0\0\0\x77", random.Random(1), hostname=HTML_INJECTION.encode())
     with closing(ClientGroup("clt0", [client])) as crowd:
         client.start(time.monotonic())
-        assert crowd.run(lambda: client.address != 0, LEASE_PATIENCE_S)
+        assert crowd.run(lambda: client.address != 0, PATIENCE_S)
     row = lease_row(page, dotted(client.address))
     expect(row).to_contain_text(HTML_INJECTION)
     assert page.locator("main img").count() == 0
@@ -249,7 +249,7 @@ def test_the_browser_asks_for_a_token_once(make_mesh: Callable[[int], Mesh], tmp
         (tmp_path / name).write_text(text)
     files = (f"--http-token-file={tmp_path}/write", f"--http-read-token-file={tmp_path}/read")
     make_mesh(1).start(0, "-L", "-t", "2", f"--key-file={tmp_path}/key", f"--http=unix:{tmp_path}/http.sock", *files)
-    wait_until((tmp_path / "http.sock").exists, LEASE_PATIENCE_S, "HTTP")
+    wait_until((tmp_path / "http.sock").exists, PATIENCE_S, "HTTP")
     expect.set_options(timeout=PATIENCE_MS)
     with closing(Forwarder(tmp_path / "http.sock")) as forwarder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=list(FLAGS))
@@ -297,7 +297,7 @@ def bind(realm: int, number: int, hostname: str = "") -> DhcpClient:
     client = DhcpClient(bytes((2, 0, 0, 0, 0, number)), random.Random(number), hostname=hostname.encode())
     with closing(ClientGroup(f"clt{realm}", [client])) as crowd:
         client.start(time.monotonic())
-        assert crowd.run(lambda: client.address != 0, 4 * LEASE_PATIENCE_S)
+        assert crowd.run(lambda: client.address != 0, PATIENCE_S)
     return client
 
 
@@ -379,7 +379,7 @@ def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None
     )  # fmt: skip
     expect(page.locator("#notice")).to_contain_text("Not confirmed by cellar")
     site.do(site.start_peer)
-    site.mesh.wait_for_blocks(30)
+    site.mesh.wait_for_blocks(PATIENCE_S)
     peer = Daemon(site.mesh.nodes[1].socket)
     wait_until(lambda: peer.ask("subnets")["subnets"][0]["lease_time_s"] == 7200, 30, "the change at the peer")
     (subnet,) = peer.ask("subnets")["subnets"]

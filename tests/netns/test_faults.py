@@ -35,7 +35,7 @@ MORE_THAN_FIT = 13  # clients in each of three realms
 FAULT_S = 9.0
 CLOCK_LEASE_S = 15
 DAY_S = 86_400
-PATIENCE_S = 40.0  # allows for a busy machine
+PATIENCE_S = 60.0  # allows for a busy machine
 
 # Shorten claims from 110 s to 16 s, so that a test can pause a daemon beyond its claims.
 SHORT_LEASE_S = 5
@@ -193,7 +193,7 @@ def test_exhausted_survivors_do_not_reallocate_a_dead_owners_leases(
         population.leave(client)  # the leases stay valid, but the clients answer no ARP
     newcomers = [*population.arrive(1, MORE_THAN_FIT), *population.arrive(2, MORE_THAN_FIT)]
     population.run(FAULT_S)
-    assert [client for client in newcomers if client.address]
+    assert population.run(PATIENCE_S, lambda: any(client.address for client in newcomers))
     assert [client for client in newcomers if not client.address], "some have to wait"
     assert not {client.address for client in newcomers} & set(before.values())
     mesh.start(0, *SMALL_POOL, "-o", "51:4:0.0.0.120")

@@ -76,7 +76,7 @@ def test_clients_keep_their_leases_and_new_ones_are_served(
         clients = new_clients(10)
         lan.lease(clients)
         lan.switch_on(new_clients(1, HARMLESS))
-        assert lan.crowd.run(lambda: count("daemon.invariant_checks") == servers, PATIENCE_S)
+        assert lan.crowd.run(lambda: all(x.statistics().get("daemon.invariant_checks") for x in nodes), PATIENCE_S)
         assert count("daemon.rebuilds") == 0
 
         (fatal,) = new_clients(1, FATAL)

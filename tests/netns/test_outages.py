@@ -9,9 +9,13 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from bench.outages import populate
 
 from bench import outages
+from ddhcp.core.failover.address_balancing import FAIR
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import layout
+from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.pair import SERVERS, DdhcpPair
@@ -22,10 +26,24 @@ ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60
 
 
+def is_balanced(pair: DdhcpPair) -> bool:
+    """Return whether the server with fewer free addresses has its share, counting all unclaimed ones for it."""
+    free = Daemon(pair.lan.mesh.nodes[0].socket).ask("subnets")["subnets"][0]["free"]
+    return max(pair.status(server)["leases"]["free"] for server in SERVERS) <= free / (1 + FAIR) + 1
+
+
+def populate_and_balance(pair: DdhcpPair, count: int) -> list[DhcpClient]:
+    """Wait for the steady state that the benchmark's warm-up stands for."""
+    clients = populate(pair, count)
+    assert pair.run_until(lambda: is_balanced(pair), TIMEOUT_S)
+    return clients
+
+
 @pytest.fixture
 def pair(make_mesh: Callable[[int], Mesh], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[DdhcpPair]:
     monkeypatch.setattr(outages, "TIMEOUT_S", TIMEOUT_S)
     monkeypatch.setattr(outages, "WARM_UP_S", 0)
+    monkeypatch.setattr(outages, "populate", populate_and_balance)
     quick = "claiming = { learning-phase = false, tentative-timeout = 2 }\n"
     with closing(DdhcpPair(make_mesh(2), tmp_path, quick)) as made:
         yield made

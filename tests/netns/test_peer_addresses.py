@@ -104,7 +104,8 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
         nodes = [
             mesh.start(
                 realm, "-F", str(tmp_path / "toml"), "--key-file", str(tmp_path / "key"),
-                "--store", str(tmp_path / f"{realm}.sqlite"), *naming[realm], setup=RESOLVER.format(peer),
+                "--store", str(tmp_path / f"{realm}.sqlite"), *naming[realm], "-s", str(len(newcomers)),
+                setup=RESOLVER.format(peer),
             )
             for realm in SERVERS
         ]  # fmt: skip
@@ -112,6 +113,7 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
         serve(DhcpClient.start, clients)
         wait_until(lambda: are_partners(nodes, len(clients)), PATIENCE_S, "lease replication")
         assert [status(node)["problems"] for node in nodes] == [[], []]
+        wait_until(lambda: status(nodes[1])["leases"]["free"] >= len(newcomers), PATIENCE_S, "the survivor's share")
 
         nodes[0].stop(signal.SIGKILL)  # the survivor is the one that names nobody
         serve(DhcpClient.rebind, clients)

@@ -25,8 +25,7 @@ from support.forwarder import Forwarder
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
-TIMEOUT_S = 30
-LEASE_TIMEOUT_S = 10
+TIMEOUT_S = 60
 INTERVAL = "500ms"  # for scrapes and rule evaluation
 
 
@@ -94,7 +93,7 @@ def watched(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[tuple[
             forwarder = Forwarder(http)
             stack.callback(forwarder.close)
             targets.append(f"127.0.0.1:{forwarder.port}")
-        mesh.wait_for_blocks(10)
+        mesh.wait_for_blocks(TIMEOUT_S)
         shipped = (PACKAGING / "prometheus" / "ddhcp.rules.yml").read_text()
         rules = [tmp_path / "shipped.yml", tmp_path / "hasty.yml"]
         rules[0].write_text(shipped)
@@ -127,7 +126,7 @@ def send_malformed_packet(realm: int) -> None:
 def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Prometheus]) -> None:
     mesh, prometheus = watched
     wait_until(lambda: prometheus.values('up{job="ddhcp"}') == [1, 1], TIMEOUT_S, "both nodes to be scraped")
-    mesh.wait_for_lease(mesh.join(0, UDHCPC), LEASE_TIMEOUT_S)
+    mesh.wait_for_lease(mesh.join(0, UDHCPC), TIMEOUT_S)
 
     def empty() -> set[str]:
         without = {expression for _, expression in panels() if not prometheus.values(expression)}

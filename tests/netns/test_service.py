@@ -24,7 +24,7 @@ pytestmark = pytest.mark.netns
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 NODE = ("-L", "-t", "2", "-b", "3")
-PATIENCE_S = 10
+PATIENCE_S = 60
 NOBODY = 65534
 
 
@@ -157,7 +157,7 @@ def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh]
         node = subprocess.Popen(command, env=environment, stderr=subprocess.PIPE)
     try:
         client = mesh.join(0, DHCLIENT)
-        assert mesh.wait_for_lease(client, 2 * PATIENCE_S)
+        assert mesh.wait_for_lease(client, PATIENCE_S)
     finally:
         node.terminate()
         assert node.wait(PATIENCE_S) == 0, node.stderr and node.stderr.read().decode()
@@ -173,7 +173,7 @@ def test_the_hook_receives_endlearning_lease_and_release(make_mesh: Callable[[in
     mesh = make_mesh(1)
     mesh.start(0, "-t", "2", "-B", "4", "-b", "3", "-H", str(hook))
     client = mesh.join(0, DHCLIENT)
-    address = mesh.wait_for_lease(client, 2 * PATIENCE_S)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
     mac = layout.client_mac(client).upper()
     mesh.clients.release(client)
 

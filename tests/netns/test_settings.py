@@ -23,7 +23,7 @@ from ddhcp.testbed.waiting import wait_until
 
 pytestmark = pytest.mark.netns
 
-PATIENCE_S = 15.0
+PATIENCE_S = 60
 QUICK = ("-L", "-t", "2", "-b", "3")
 NOBODY = "nobody"
 

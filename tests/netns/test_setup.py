@@ -31,6 +31,8 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 FIRST, SECOND = "192.168.1.2", "192.168.1.3"
 UNANSWERED_S = 8.0  # a new node that does not wait for its policy answers after five seconds
+# A stopping daemon closes its control socket before it releases its ports and its store.
+AWAIT_EXIT = "while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done"
 
 
 class Client(DhcpClient):
@@ -165,12 +167,12 @@ def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(sw
     status = second.json("ddhcpctl status")
     assert (status["health"], status["problems"][0]["name"]) == ("failing", "policy-missing")
 
-    first.run("while ddhcpctl status; do sleep 0.1; done; ddhcp init")
+    first.run(f"{AWAIT_EXIT}; ddhcp init")
     wait_until(lambda: second.json("ddhcpctl status")["health"] != "failing", TIMEOUT_S, "the policy", 0.5)
     assert "set up already" in second.run(command).stderr
 
     first.close()
-    second.run("ddhcpctl drain; while ddhcpctl status; do sleep 0.1; done; rm -r /var/lib/ddhcp")
+    second.run(f"ddhcpctl drain; {AWAIT_EXIT}; rm -r /var/lib/ddhcp")
     second.run("ddhcp -d -F /etc/ddhcp/lan.toml")
     switch.lease([printer, *others], UNANSWERED_S)
     assert not any(hasattr(each, "reply") for each in (printer, *others))
@@ -196,7 +198,7 @@ def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) ->
     assert switch.lease(leased)
     host.run(f"ddhcpctl reserve {printer.mac.hex(':')} 192.168.1.7")
     if earlier == "stopped":
-        host.run("ddhcpctl drain; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
+        host.run(f"ddhcpctl drain; {AWAIT_EXIT}")
 
     assert "Took over the leases" in host.run("ddhcp init").stderr
     listed = host.run("ddhcpctl leases --json").stdout
@@ -210,7 +212,7 @@ def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) ->
     assert printer.option(c.OPT_DNS) == "9.9.9.9"
     assert host.json("ddhcpctl status")["name"] == ("roof" if earlier == "file" else "attic")
 
-    host.run("ddhcpctl drain; while ddhcpctl status; do sleep 0.1; done")
+    host.run(f"ddhcpctl drain; {AWAIT_EXIT}")
     assert "/var/lib/ddhcp/lan/leases.sqlite has leases" in host.run(f"ddhcp -d {flags}").stderr
 
 
@@ -277,7 +279,7 @@ def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch
     for host in pair:
         host.write(file, f"{setting}\n{host.run(f'cat {file}').stdout}")
     for host in (second, first):
-        host.run(f"{stop}; while [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done")
+        host.run(f"{stop}; {AWAIT_EXIT}")
     start(first)
     assert switch.lease(leased)
     start(second)

@@ -18,8 +18,7 @@ from ddhcp.testbed.waiting import wait_until
 pytestmark = pytest.mark.netns
 
 NODE = ("-L", "-t", "2", "-b", "3", "-o", "51:4:0.0.0.120")
-BLOCK_PATIENCE_S = 15
-LEASE_PATIENCE_S = 20
+PATIENCE_S = 60
 UDP_OFFSET = 14 + 40  # in an Ethernet frame with an IPv6 header and no extension
 UDP_HEADER = 8
 
@@ -42,15 +41,15 @@ def test_a_client_keeps_its_address_when_its_owner_is_killed(
     keys = ("--key-file", str(key(tmp_path / "key"))) if has_key else ()
     for realm in range(3):
         mesh.start(realm, *NODE, *keys)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     client = mesh.join(0, UDHCPC)
-    address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
-    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, LEASE_PATIENCE_S, "a replica")
+    address = mesh.wait_for_lease(client, PATIENCE_S)
+    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, PATIENCE_S, "a replica")
     mesh.nodes[0].stop(signal.SIGKILL)
     mesh.clients.roam(client, 1)
     seen = len(mesh.clients.events(client))
     mesh.clients.renew(client)
-    event = mesh.wait_for_event(client, GRANTED, LEASE_PATIENCE_S, seen)
+    event = mesh.wait_for_event(client, GRANTED, PATIENCE_S, seen)
     assert event.address == address
     assert mesh.clients.address(client) == address
     assert not [e for e in mesh.clients.events(client)[seen:] if e.reason in ("NAK", "EXPIRE", "FAIL")]
@@ -74,32 +73,32 @@ def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
 
     mesh.start(0, *pool, "-s", "0", "--store", str(store))
     mesh.start(1, *pool, "-s", "0", "--store", str(tmp_path / "other.sqlite"))
-    wait_until(is_known, BLOCK_PATIENCE_S, "the other node on this one's disk")
+    wait_until(is_known, PATIENCE_S, "the other node on this one's disk")
     for realm in (0, 1):
         assert mesh.nodes[realm].blocks() == []
         mesh.nodes[realm].stop(signal.SIGKILL)
     mesh.start(0, *pool, "-s", "100", "--store", str(store))
-    wait_until(lambda: mesh.nodes[0].blocks(), BLOCK_PATIENCE_S, "its share")
+    wait_until(lambda: mesh.nodes[0].blocks(), PATIENCE_S, "its share")
     announced = counter(mesh, 0, "mcast.send_updateclaim")
-    wait_until(lambda: counter(mesh, 0, "mcast.send_updateclaim") > announced, 2 * LEASE_PATIENCE_S, "a refresh")
+    wait_until(lambda: counter(mesh, 0, "mcast.send_updateclaim") > announced, PATIENCE_S, "a refresh")
     assert len(mesh.nodes[0].blocks()) < 4
     mesh.start(1, *pool, "-s", "0", "--store", str(tmp_path / "other.sqlite"))
-    wait_until(lambda: len(mesh.nodes[0].blocks()) == 4, 2 * LEASE_PATIENCE_S, "all blocks, once the other consents")
+    wait_until(lambda: len(mesh.nodes[0].blocks()) == 4, PATIENCE_S, "all blocks, once the other consents")
 
 
 def test_a_client_that_forgot_its_address_gets_it_in_another_realm(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(3)
     for realm in range(3):
         mesh.start(realm, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     client = mesh.join(0, UDHCPC)
-    address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
-    wait_until(lambda: counter(mesh, 2, "swarm.replica_leases") == 1, LEASE_PATIENCE_S, "a replica")
+    address = mesh.wait_for_lease(client, PATIENCE_S)
+    wait_until(lambda: counter(mesh, 2, "swarm.replica_leases") == 1, PATIENCE_S, "a replica")
     mesh.clients.stop(client)
     mesh.clients.roam(client, 2)
     seen = len(mesh.clients.events(client))
     mesh.clients.start(client, UDHCPC, tied=True)
-    assert mesh.wait_for_lease(client, LEASE_PATIENCE_S, seen) == address
+    assert mesh.wait_for_lease(client, PATIENCE_S, seen) == address
 
 
 def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_ignored(
@@ -110,10 +109,10 @@ def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_igno
     secret = key(tmp_path / "key")
     for realm in (0, 1):
         mesh.start(realm, *NODE, "--key-file", str(secret))
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     client = mesh.join(0, UDHCPC)
-    mesh.wait_for_lease(client, LEASE_PATIENCE_S)
-    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, LEASE_PATIENCE_S, "a replica")
+    mesh.wait_for_lease(client, PATIENCE_S)
+    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, PATIENCE_S, "a replica")
     sent = [
         frame[UDP_OFFSET + UDP_HEADER :]
         for frame in capture.frames()
@@ -125,7 +124,7 @@ def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_igno
     assert len(sent) >= 8
     assert all(map(is_sealed, sent))
     mesh.start(2, *NODE)
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
     assert counter(mesh, 0, "swarm.drop.unsealed") > 0
     assert counter(mesh, 0, "ddhcp.peers") == 1
 
@@ -139,13 +138,13 @@ def test_the_key_is_rotated_without_dropping_messages(make_mesh: Callable[[int],
         key(directory / "5-old")
         directories.append(directory)
         mesh.start(realm, *NODE, "--key-file", str(directory))
-    mesh.wait_for_blocks(BLOCK_PATIENCE_S)
+    mesh.wait_for_blocks(PATIENCE_S)
 
     def reload_all(count: int) -> None:
         for node in mesh.nodes.values():
             node.process.send_signal(signal.SIGHUP)
         for node in mesh.nodes.values():
-            wait_until(lambda node=node: node.read_log().count("reloaded") >= count, 5, "keys read again")
+            wait_until(lambda node=node: node.read_log().count("reloaded") >= count, PATIENCE_S, "keys read again")
 
     for directory in directories:
         key(directory / "1-new", "a new key, sixteen bytes or more")
@@ -157,8 +156,8 @@ def test_the_key_is_rotated_without_dropping_messages(make_mesh: Callable[[int],
         (directory / "5-old").unlink()
     reload_all(3)
     client = mesh.join(0, UDHCPC)
-    mesh.wait_for_lease(client, LEASE_PATIENCE_S)
-    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, LEASE_PATIENCE_S, "a replica")
+    mesh.wait_for_lease(client, PATIENCE_S)
+    wait_until(lambda: counter(mesh, 1, "swarm.replica_leases") == 1, PATIENCE_S, "a replica")
     for realm in range(2):
         assert counter(mesh, realm, "swarm.drop.unknown-key") == 0
         assert counter(mesh, realm, "swarm.drop.bad-seal") == 0

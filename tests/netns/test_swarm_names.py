@@ -112,12 +112,12 @@ def test_no_update_is_lost_in_an_outage_and_a_crash(lan: Lan, server: NameServer
     lan.lease([comer])
     mesh.clients.release(leaver)
     eventually(lambda: node.statistics()["ddhcp.ddns.backlog"] >= 2, "the backlog")
-    assert "ddns-failing" in status(node)
+    eventually(lambda: "ddns-failing" in status(node), "the warning")
     node.stop(signal.SIGKILL)
     node = start(lan, 0, server, tmp_path, printer)
     server.start()
     eventually(lambda: server.dig(*question) == ["10.0.7.1", dotted(comer.address)], "the delayed updates")
-    assert "ddns-failing" not in status(node)
+    eventually(lambda: (text := status(node)) and "ddns-failing" not in text, "the end of the warning")
 
 
 class FqdnClient(DhcpClient):

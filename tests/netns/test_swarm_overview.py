@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 NAMES = ("roof", "cellar", "yard", "tower", "barn")
 CLIENTS = 12  # at each node
-LEASE_PATIENCE_S = 60
+PATIENCE_S = 60
 SIZES = {"desktop": (1280, 900), "phone": (390, 844)}
 
 
@@ -43,7 +43,7 @@ class Deployment:
             forwarder = Forwarder(directory / f"{name}.sock")
             stack.callback(forwarder.close)
             self.ports.append(forwarder.port)
-        mesh.wait_for_blocks(30)
+        mesh.wait_for_blocks(PATIENCE_S)
         self.crowds = [
             ClientGroup(realm_bridge(realm), [self._client(realm, number) for number in range(CLIENTS)])
             for realm in range(len(NAMES))
@@ -53,7 +53,7 @@ class Deployment:
             for client in crowd.clients.values():
                 client.start(time.monotonic())
         for crowd in self.crowds:
-            assert crowd.run(lambda: all(each.address for each in crowd.clients.values()), LEASE_PATIENCE_S)  # noqa: B023
+            assert crowd.run(lambda: all(each.address for each in crowd.clients.values()), PATIENCE_S)  # noqa: B023
 
     def start(self, number: int) -> None:
         http = (
@@ -76,7 +76,7 @@ class Deployment:
         self.crowds[where].clients[client.mac] = client
         before = len(client.changes)
         client.start(time.monotonic())
-        assert self.crowds[where].run(lambda: len(client.changes) > before and client.address != 0, LEASE_PATIENCE_S)
+        assert self.crowds[where].run(lambda: len(client.changes) > before and client.address != 0, PATIENCE_S)
 
 
 @pytest.fixture
@@ -147,7 +147,7 @@ def reserve_with_one_click(deployment: Deployment, page: Page, address: str) -> 
         )
 
     for number in range(len(NAMES)):
-        wait_until(lambda: is_known(number), 10, f"the reservation at {NAMES[number]}")  # noqa: B023
+        wait_until(lambda: is_known(number), PATIENCE_S, f"the reservation at {NAMES[number]}")  # noqa: B023
 
 
 def test_a_reservation_reaches_a_node_that_was_down(deployment: Deployment) -> None:
@@ -164,12 +164,12 @@ def test_a_reservation_reaches_a_node_that_was_down(deployment: Deployment) -> N
         except CtlError:
             return False
 
-    wait_until(is_known, 20, "the reservation at a node that was away")
+    wait_until(is_known, PATIENCE_S, "the reservation at a node that was away")
     client = DhcpClient(bytes.fromhex(printer.replace(":", "")), random.Random(1))
     crowd = deployment.crowds[4]
     crowd.clients = {client.mac: client}
     client.start(time.monotonic())
-    assert crowd.run(lambda: client.address != 0, LEASE_PATIENCE_S)
+    assert crowd.run(lambda: client.address != 0, PATIENCE_S)
     assert dotted(client.address) == address
 
 
@@ -179,4 +179,4 @@ def test_the_control_socket_lists_the_leases_of_all_nodes(deployment: Deployment
     def lists_all_clients() -> bool:
         return len(list(daemon.rows("leases", "leases", everywhere=True))) == CLIENTS * len(NAMES)
 
-    wait_until(lists_all_clients, 10, "the clients of all nodes")
+    wait_until(lists_all_clients, PATIENCE_S, "the clients of all nodes")

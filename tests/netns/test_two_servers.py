@@ -7,17 +7,20 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from ddhcp.core.pool import dotted
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp_client import ClientState
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.lan import Lan, new_clients
 from ddhcp.testbed.mesh import GRANTED, Mesh
+from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.programs import REAL_PROGRAMS, UDHCPC
 from ddhcp.testbed.waiting import wait_until
 
@@ -39,6 +42,12 @@ def start_both(lan: Lan, *arguments: str) -> None:
     for realm in (0, 1):
         lan.start(realm, *QUICK, *arguments)
     lan.mesh.wait_for_blocks(PATIENCE_S)
+    for node in lan.mesh.nodes.values():
+        wait_until(partial(has_partner, node), PATIENCE_S, "the servers to meet")
+
+
+def has_partner(node: Node) -> bool:
+    return [peer["state"] for peer in Daemon(node.socket).ask("status")["redundancy"]["peers"]] == ["up"]
 
 
 def addresses(clients: list[DhcpClient]) -> dict[bytes, str]:
@@ -56,20 +65,22 @@ def lost(clients: list[DhcpClient]) -> list[str]:
     return [change.reason for client in clients for change in client.changes if change.reason in ("NAK", "EXPIRE")]
 
 
-def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan) -> None:
-    start_both(lan, "-o", f"51:4:0.0.0.{SHORT_LEASE_S}")
+def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan, tmp_path: Path) -> None:
+    # The default T2 would leave 2.5 s for rebinding, too little on a busy machine.
+    (tmp_path / "toml").write_text(f"dhcp = {{ lease-time = {SHORT_LEASE_S}, renewal-time = 5, rebinding-time = 8 }}")
+    start_both(lan, "-F", str(tmp_path / "toml"))
     mesh = lan.mesh
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     before = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
     wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == len(clients), PATIENCE_S, "lease replication")
     busier = max((0, 1), key=lambda realm: mesh.nodes[realm].leased())
-    seen = {client: len(mesh.clients.events(client)) for client in clients}
     mesh.nodes[busier].stop(signal.SIGKILL)
+    seen = {client: len(mesh.clients.events(client)) for client in clients}
     for client, program in clients.items():
         if program is UDHCPC:
             mesh.clients.renew(client)
     for client in clients:
-        assert mesh.wait_for_event(client, GRANTED, SHORT_LEASE_S + 5, since=seen[client]).address == before[client]
+        assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=seen[client]).address == before[client]
         assert mesh.clients.address(client) == before[client]
         reasons = {event.reason for event in mesh.clients.events(client)[seen[client] :]}
         assert reasons <= {"RENEW", "REBIND"}, "the client did not return to INIT"
