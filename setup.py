@@ -24,7 +24,7 @@ from setuptools.command.build_ext import build_ext
 
 SOURCE = Path("src/ddhcp")
 # The packet path: PACKAGES (recursively) without EXCLUDED, plus MODULES. Compiling the rest would gain little.
-PACKAGES = ("core", "dhcp", "swarm")
+PACKAGES = ("core", "dhcp", "dhcp6", "swarm")
 EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}  # only used for the configuration
 MODULES = {
     "daemon": "effect_runner",

@@ -17,9 +17,10 @@ SOURCE = Path(__file__).resolve().parent.parent / "src"
 PURE = {
     "ddhcp.primitives": (),
     "ddhcp.dhcp": ("ddhcp.primitives",),
+    "ddhcp.dhcp6": ("ddhcp.dhcp",),
     "ddhcp.dhcp_client": ("ddhcp.dhcp",),
     "ddhcp.swarm": ("ddhcp.primitives",),
-    "ddhcp.core": ("ddhcp.primitives", "ddhcp.dhcp", "ddhcp.swarm"),
+    "ddhcp.core": ("ddhcp.primitives", "ddhcp.dhcp", "ddhcp.dhcp6", "ddhcp.swarm"),
 }
 
 # The layers of each package, lowest first. Every subpackage must be listed; unlisted modules are above all layers.
@@ -35,7 +36,8 @@ LAYERS = {
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.
 SUBPACKAGE_LAYERS = {
     "ddhcp": (
-        "primitives system console dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed"
+        "primitives system console dhcp dhcp6 swarm core control_protocol settings store ctl daemon migrate plan sim "
+        "testbed"
     ),
     "ddhcp.core": (
         "ipv6 identity compat state membership ownership replication authority bindings failover roaming clients "
@@ -247,7 +249,7 @@ def test_purity_violations_are_found(text: str, tmp_path: Path, monkeypatch: pyt
 
 def test_compiled_packages_use_no_slice_objects() -> None:
     """mypyc compiles indexing bytes with a slice object, but the code raises at runtime."""
-    packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "swarm", "store", "daemon")]
+    packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "dhcp6", "swarm", "store", "daemon")]
     paths = [path for package in packages for path in package.rglob("*.py")]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]
     assert [path for path, node in calls if isinstance(node, ast.Name) and node.id == "slice"] == []
