@@ -1,0 +1,83 @@
+"""Format DHCPv6 option values, including malformed ones, as human-readable text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from ipaddress import IPv6Address
+
+from ..dhcp import _formatting as values
+from ..dhcp import printable
+from . import constants as c
+from ._option_definitions import Kind, kind_of
+from ._option_encoding import NTP_ADDRESS, NTP_MULTICAST, NTP_NAME, encode_option
+from ._wire import read_options, read_strings
+
+_NUMBER_SIZE = 4  # a value up to this size may be printable by chance
+
+
+def format_option(code: int, data: bytes) -> str:
+    """Format a DHCPv6 option value as one printable line. Malformed values are shown in hexadecimal."""
+    try:
+        return _FORMATTERS[kind_of(code)](data)
+    except ValueError:
+        return data.hex(":")
+
+
+def option_text(code: int, value: bytes) -> str:
+    """Format an option value so that :func:`encode_option` restores the same bytes."""
+    text, hexadecimal = format_option(code, value), value.hex(":")
+    if text == hexadecimal and len(value) > _NUMBER_SIZE and value.isascii() and value.decode().isprintable():
+        text = f"text:{value.decode()}"
+    try:
+        if encode_option(code, text) == value:
+            return text
+    except ValueError:
+        pass
+    return f"hex:{hexadecimal}"
+
+
+def _format_address(data: bytes) -> str:
+    return str(IPv6Address(data))
+
+
+def _format_addresses(data: bytes) -> str:
+    return ", ".join(map(_format_address, values._chunks(data, c.ADDRESS_SIZE)))
+
+
+def _format_strings(data: bytes) -> str:
+    strings = read_strings(data)
+    if sum(2 + len(string) for string in strings) != len(data):
+        raise ValueError
+    return ", ".join(map(printable, strings))
+
+
+def _format_time_server(code: int, data: bytes) -> str:
+    if code not in (NTP_ADDRESS, NTP_MULTICAST, NTP_NAME):
+        raise ValueError
+    return values._format_domain(data) if code == NTP_NAME else _format_address(data)
+
+
+def _format_time_servers(data: bytes) -> str:
+    return ", ".join(_format_time_server(code, value) for code, value in read_options(data))
+
+
+def _format_vendor(data: bytes) -> str:
+    suboptions = (f"{code}={value.hex()}" for code, value in read_options(data, _NUMBER_SIZE))
+    return ", ".join((values._format_number(_NUMBER_SIZE)(data[:_NUMBER_SIZE]), *suboptions))
+
+
+_FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
+    Kind.ADDRESS: _format_address,
+    Kind.ADDRESSES: _format_addresses,
+    Kind.U8: values._format_number(1),
+    Kind.U32: values._format_number(4),
+    Kind.MAX_RT: values._format_number(4),
+    Kind.U16S: values._format_numbers(2),
+    Kind.STRING: printable,
+    Kind.STRINGS: _format_strings,
+    Kind.DOMAIN: values._format_domain,
+    Kind.DOMAINS: values._format_domains,
+    Kind.TIME_SERVERS: _format_time_servers,
+    Kind.VENDOR: _format_vendor,
+    Kind.BYTES: values._format_hex,
+}

@@ -1,0 +1,108 @@
+"""Encode DHCPv6 option values from their configuration syntax, which is that of DHCPv4 where the types agree."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from ipaddress import IPv6Address
+
+from ..dhcp import _option_encoding as values
+from ._option_definitions import OPTIONS, Kind, kind_of, option_code, option_name
+from ._wire import pack_option
+
+MAX_OPTION = 4096  # bytes in a value; a reply above 1232 bytes already needs fragments on some paths
+NTP_ADDRESS, NTP_MULTICAST, NTP_NAME = 1, 2, 3  # the sub-options of option 56 (RFC 5908 4)
+
+
+def encode_option(option: int | str, value: object) -> bytes:
+    """Encode a configured DHCPv6 option value in wire format.
+
+    ``option``: a name from :data:`OPTIONS`, or a code. ``value``: a number, string or list, according to the option's
+    :class:`Kind`; a comma-separated string counts as a list. Every option also accepts ``bytes``, ``text:...`` and
+    ``hex:...`` verbatim. Raises ValueError with one line that names the option and its syntax.
+    """
+    code = option_code(option)
+    kind = kind_of(code)
+    if isinstance(value, list | tuple) and len(value) == 1 and kind in _SINGLE:
+        value = value[0]
+    try:
+        return _bounded(value if isinstance(value, bytes) else values._verbatim(value) or _ENCODERS[kind](value))
+    except ValueError as error:
+        name = f"{option_name(code)} ({code})" if code in OPTIONS else str(code)
+        raise ValueError(f"DHCPv6 option {name} takes {kind.value}: {error}") from None
+
+
+def _bounded(data: bytes) -> bytes:
+    if len(data) > MAX_OPTION:
+        raise ValueError(f"the value has {len(data)} bytes; the limit is {MAX_OPTION}")
+    return data
+
+
+def _address(value: object) -> IPv6Address:
+    text = values._text(value).strip()
+    try:
+        address = IPv6Address(text[1:-1] if text.startswith("[") and text.endswith("]") else text)
+    except ValueError:
+        raise ValueError(f"{value!r} is not an IPv6 address") from None
+    if address.scope_id:
+        raise ValueError(f"{value!r} names an interface, which means nothing to a client; remove %{address.scope_id}")
+    return address
+
+
+def _encode_address(value: object) -> bytes:
+    return _address(value).packed
+
+
+def _encode_addresses(value: object) -> bytes:
+    return b"".join(map(_encode_address, values._items(value, between=None)))
+
+
+def _encode_max_rt(value: object) -> bytes:
+    return values._number(value, 60, 86400).to_bytes(4, "big")
+
+
+def _encode_strings(value: object) -> bytes:
+    strings = (_bounded(values._encode_string(item)) for item in values._items(value))
+    return b"".join(len(string).to_bytes(2, "big") + string for string in strings)
+
+
+def _encode_time_server(value: object) -> bytes:
+    text = values._text(value).strip()
+    if ":" not in text and not text.replace(".", "").isdecimal():  # an IPv4 address would pass as a name
+        return pack_option(NTP_NAME, values._encode_domain(text))
+    address = _address(text)
+    return pack_option(NTP_MULTICAST if address.is_multicast else NTP_ADDRESS, address.packed)
+
+
+def _encode_time_servers(value: object) -> bytes:
+    return b"".join(map(_encode_time_server, values._items(value, between=None)))
+
+
+def _encode_suboption(value: object) -> bytes:
+    code, equals, data = values._text(value).partition("=")
+    if not equals:
+        raise ValueError(f"{value!r} is not a number, = and a value")
+    payload = values._verbatim(data) or values._encode_hex(data)
+    return pack_option(values._number(code, 0, 0xFFFF), _bounded(payload))
+
+
+def _encode_vendor(value: object) -> bytes:
+    enterprise, *suboptions = values._items(value)
+    return values._unsigned(4)(enterprise) + b"".join(map(_encode_suboption, suboptions))
+
+
+_ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
+    Kind.ADDRESS: _encode_address,
+    Kind.ADDRESSES: _encode_addresses,
+    Kind.U8: values._unsigned(1),
+    Kind.U32: values._unsigned(4),
+    Kind.MAX_RT: _encode_max_rt,
+    Kind.U16S: values._unsigned_list(2),
+    Kind.STRING: values._encode_string,
+    Kind.STRINGS: _encode_strings,
+    Kind.DOMAIN: values._encode_domain,
+    Kind.DOMAINS: values._encode_domains,
+    Kind.TIME_SERVERS: _encode_time_servers,
+    Kind.VENDOR: _encode_vendor,
+    Kind.BYTES: values._encode_hex,
+}
+_SINGLE = frozenset((Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.BYTES))
