@@ -25,7 +25,10 @@ from setuptools.command.build_ext import build_ext
 SOURCE = Path("src/ddhcp")
 # The packet path: PACKAGES (recursively) without EXCLUDED, plus MODULES. Compiling the rest would gain little.
 PACKAGES = ("core", "dhcp", "dhcp6", "swarm")
-EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}  # only used for the configuration
+EXCLUDED = {  # only used for the configuration
+    "dhcp": "_aliases _formatting _option_definitions _option_encoding",
+    "dhcp6": "options _formatting _option_definitions _option_encoding",
+}
 MODULES = {
     "daemon": "effect_runner",
     "daemon/links": "arp_probe client_link datagrams links peer_links receive_queue routed_link server_link",

@@ -13,7 +13,9 @@ from pathlib import Path
 import authority_states
 import block_states
 
+from ddhcp.core.policy import OWN_OPTIONS6
 from ddhcp.daemon.logs.catalogue import EVENTS
+from ddhcp.dhcp6 import options as options6
 from ddhcp.settings.render import example, option_table, reference
 
 _LEVELS = {level: name.lower() for name, level in logging.getLevelNamesMapping().items()}
@@ -47,6 +49,16 @@ def events() -> str:
     return _EVENTS_HEAD + "\n".join(parts) + "\n"
 
 
+def option_table6() -> str:
+    """Generate the table of DHCPv6 option names for docs/options.md."""
+    rows = ["| code | names | value |", "| --- | --- | --- |"]
+    for code, info in options6.OPTIONS.items():
+        if code not in OWN_OPTIONS6:
+            names = ", ".join(f"`{name}`" for name in (info.name, *info.aliases))
+            rows.append(f"| {code} | {names} | {info.kind.value} |")
+    return "\n".join(rows) + "\n"
+
+
 def documents() -> dict[Path, str]:
     """Return the expected content of each generated file."""
     configuration = ROOT / "docs" / "configuration.md"
@@ -60,7 +72,7 @@ def documents() -> dict[Path, str]:
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs" / "events.md": events(),
         configuration: replace_generated(configuration, reference()),
-        options: replace_generated(options, option_table()),
+        options: replace_generated(options, option_table(), option_table6()),
     }
 
 

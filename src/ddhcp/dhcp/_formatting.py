@@ -33,20 +33,20 @@ def format_option(code: int, data: bytes) -> str:
     try:
         return _FORMATTERS[kind_of(code)](data)
     except ValueError:
-        return _format_hex(data)
+        return format_hex(data)
 
 
 def option_text(code: int, value: bytes) -> str:
     """Format an option value so that :func:`~ddhcp.dhcp.encode_option` restores the same bytes."""
     text = format_option(code, value)
-    if text == _format_hex(value) and len(value) > _ADDRESS_SIZE and value.isascii() and value.decode().isprintable():
+    if text == format_hex(value) and len(value) > _ADDRESS_SIZE and value.isascii() and value.decode().isprintable():
         return f"text:{value.decode()}"
     try:
         if encode_option(code, text) == value:
             return text
     except ValueError:
         pass
-    return f"hex:{_format_hex(value)}"
+    return f"hex:{format_hex(value)}"
 
 
 def format_message(message: Message) -> str:
@@ -66,7 +66,7 @@ def format_message(message: Message) -> str:
     return " ".join(words)
 
 
-def _chunks(data: bytes, size: int) -> Iterable[bytes]:
+def chunks(data: bytes, size: int) -> Iterable[bytes]:
     if not data or len(data) % size:
         raise ValueError
     return (data[start : start + size] for start in range(0, len(data), size))
@@ -79,14 +79,14 @@ def _dotted(data: bytes) -> str:
 
 
 def _format_addresses(data: bytes) -> str:
-    return ", ".join(map(_dotted, _chunks(data, 4)))
+    return ", ".join(map(_dotted, chunks(data, 4)))
 
 
 def _format_pairs(data: bytes) -> str:
-    return ", ".join(f"{_dotted(pair[:4])} {_dotted(pair[4:])}" for pair in _chunks(data, 8))
+    return ", ".join(f"{_dotted(pair[:4])} {_dotted(pair[4:])}" for pair in chunks(data, 8))
 
 
-def _format_number(size: int, *, signed: bool = False) -> Callable[[bytes], str]:
+def number_formatter(size: int, *, signed: bool = False) -> Callable[[bytes], str]:
     def format_number(data: bytes) -> str:
         if len(data) != size:
             raise ValueError
@@ -95,8 +95,8 @@ def _format_number(size: int, *, signed: bool = False) -> Callable[[bytes], str]
     return format_number
 
 
-def _format_numbers(size: int) -> Callable[[bytes], str]:
-    return lambda data: ", ".join(str(int.from_bytes(chunk, "big")) for chunk in _chunks(data, size))
+def numbers_formatter(size: int) -> Callable[[bytes], str]:
+    return lambda data: ", ".join(str(int.from_bytes(chunk, "big")) for chunk in chunks(data, size))
 
 
 def _format_bool(data: bytes) -> str:
@@ -115,12 +115,12 @@ def _format_name(labels: tuple[bytes, ...]) -> str:
     return ".".join(map(printable, labels)) or "."
 
 
-def _format_domain(data: bytes) -> str:
+def format_domain(data: bytes) -> str:
     (labels,) = decode_names(data)
     return _format_name(labels)
 
 
-def _format_domains(data: bytes) -> str:
+def format_domains(data: bytes) -> str:
     return ", ".join(map(_format_name, decode_names(data)))
 
 
@@ -131,7 +131,7 @@ def _format_routes(data: bytes) -> str:
     return ", ".join(texts)
 
 
-def _format_hex(data: bytes) -> str:
+def format_hex(data: bytes) -> str:
     return data.hex(":")
 
 
@@ -161,20 +161,20 @@ _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.ADDRESS: _dotted,
     Kind.ADDRESSES: _format_addresses,
     Kind.PAIRS: _format_pairs,
-    Kind.U8: _format_number(1),
-    Kind.U16: _format_number(2),
-    Kind.U32: _format_number(4),
-    Kind.I32: _format_number(4, signed=True),
-    Kind.U8S: _format_numbers(1),
-    Kind.U16S: _format_numbers(2),
+    Kind.U8: number_formatter(1),
+    Kind.U16: number_formatter(2),
+    Kind.U32: number_formatter(4),
+    Kind.I32: number_formatter(4, signed=True),
+    Kind.U8S: numbers_formatter(1),
+    Kind.U16S: numbers_formatter(2),
     Kind.BOOL: _format_bool,
     Kind.FLAG: _format_flag,
     Kind.STRING: printable,
-    Kind.DOMAIN: _format_domain,
-    Kind.DOMAINS: _format_domains,
+    Kind.DOMAIN: format_domain,
+    Kind.DOMAINS: format_domains,
     Kind.ROUTES: _format_routes,
     Kind.SUBOPTIONS: _format_suboptions,
     Kind.VENDOR: _format_vendor,
     Kind.MESSAGE_TYPE: _format_message_type,
-    Kind.BYTES: _format_hex,
+    Kind.BYTES: format_hex,
 }

@@ -29,24 +29,24 @@ def encode_option(option: int | str, value: object) -> bytes:
     if isinstance(value, list | tuple) and len(value) == 1 and kind in _SINGLE:
         value = value[0]
     try:
-        return _verbatim(value) or _ENCODERS[kind](value)
+        return verbatim(value) or _ENCODERS[kind](value)
     except ValueError as error:
         detail = f": {error}" if error.args else ""
         name = f"{option_name(code)} ({code})" if code in OPTIONS else str(code)
         raise ValueError(f"option {name} takes {kind.value}{detail}") from None
 
 
-def _verbatim(value: object) -> bytes | None:
+def verbatim(value: object) -> bytes | None:
     """Return the bytes of an option value written as ``text:...`` or ``hex:...``, else None."""
     if not isinstance(value, str) or not value.startswith(("text:", "hex:")):
         return None
     what, _, rest = value.partition(":")
     if not rest.strip():
         raise ValueError("a value is missing")
-    return _encode_string(rest) if what == "text" else _encode_hex(rest)
+    return encode_string(rest) if what == "text" else encode_hex(rest)
 
 
-def _items(value: object, *, between: str | None = ",") -> list[object]:
+def as_items(value: object, *, between: str | None = ",") -> list[object]:
     """Split a list, comma-separated string or single value into at least one element.
 
     ``between``: None also splits at whitespace.
@@ -63,14 +63,14 @@ def _items(value: object, *, between: str | None = ",") -> list[object]:
     return items
 
 
-def _text(value: object) -> str:
+def as_text(value: object) -> str:
     if not isinstance(value, str):
         raise ValueError(f"{value!r} is not text")
     return value
 
 
 def _encode_address(value: object) -> bytes:
-    parts = _text(value).strip().split(".")
+    parts = as_text(value).strip().split(".")
     if len(parts) != _ADDRESS_SIZE or not all(
         part.isascii() and part.isdecimal() and len(part) <= 3 and int(part) <= 255 for part in parts
     ):
@@ -79,17 +79,17 @@ def _encode_address(value: object) -> bytes:
 
 
 def _encode_addresses(value: object) -> bytes:
-    return b"".join(map(_encode_address, _items(value, between=None)))
+    return b"".join(map(_encode_address, as_items(value, between=None)))
 
 
 def _encode_pairs(value: object) -> bytes:
-    pairs = [_text(item).split() for item in _items(value)]
+    pairs = [as_text(item).split() for item in as_items(value)]
     if any(len(pair) != 2 for pair in pairs):
         raise ValueError("each entry has two addresses")
     return b"".join(_encode_address(address) for pair in pairs for address in pair)
 
 
-def _number(value: object, low: int, high: int) -> int:
+def as_number(value: object, low: int, high: int) -> int:
     if isinstance(value, str):
         digits = value.strip()
         if not digits.isascii() or not digits.removeprefix("-").isdecimal() or len(digits) > len(str(-(1 << 32))):
@@ -102,18 +102,18 @@ def _number(value: object, low: int, high: int) -> int:
     return value
 
 
-def _unsigned(size: int) -> Callable[[object], bytes]:
+def unsigned(size: int) -> Callable[[object], bytes]:
     high = (1 << 8 * size) - 1
-    return lambda value: _number(value, 0, high).to_bytes(size, "big")
+    return lambda value: as_number(value, 0, high).to_bytes(size, "big")
 
 
-def _unsigned_list(size: int) -> Callable[[object], bytes]:
-    one = _unsigned(size)
-    return lambda value: b"".join(map(one, _items(value, between=None)))
+def unsigned_list(size: int) -> Callable[[object], bytes]:
+    one = unsigned(size)
+    return lambda value: b"".join(map(one, as_items(value, between=None)))
 
 
 def _encode_i32(value: object) -> bytes:
-    return _number(value, -(1 << 31), (1 << 31) - 1).to_bytes(4, "big", signed=True)
+    return as_number(value, -(1 << 31), (1 << 31) - 1).to_bytes(4, "big", signed=True)
 
 
 _BOOLS: Mapping[object, bool] = {
@@ -139,36 +139,36 @@ def _encode_flag(value: object) -> bytes:
     return b""
 
 
-def _encode_string(value: object) -> bytes:
-    text = _text(value)
+def encode_string(value: object) -> bytes:
+    text = as_text(value)
     if not text or "\0" in text:
         raise ValueError("the text is empty" if not text else "the text has a NUL character")
     return text.encode("utf-8", "surrogatepass")
 
 
-def _encode_domain(value: object) -> bytes:
-    return encode_name(_text(value))
+def encode_domain(value: object) -> bytes:
+    return encode_name(as_text(value))
 
 
-def _encode_domains(value: object) -> bytes:
-    return b"".join(map(_encode_domain, _items(value, between=None)))
+def encode_domains(value: object) -> bytes:
+    return b"".join(map(encode_domain, as_items(value, between=None)))
 
 
 def _encode_route(value: object) -> bytes:
-    words = _text(value).split()
+    words = as_text(value).split()
     if len(words) == 3 and words[1] == "via":
         del words[1]
     if len(words) != 2:
         raise ValueError(f"{value!r} is not a prefix and a gateway")
     prefix, _, length = words[0].partition("/")
-    address, prefix_len = int.from_bytes(_encode_address(prefix), "big"), _number(length, 0, 32)
+    address, prefix_len = int.from_bytes(_encode_address(prefix), "big"), as_number(length, 0, 32)
     if address & ((1 << 32 - prefix_len) - 1):
         raise ValueError(f"{words[0]} has bits set beyond its length")
     return encode_route(address, prefix_len, _encode_address(words[1]))
 
 
 def _encode_routes(value: object) -> bytes:
-    return b"".join(map(_encode_route, _items(value)))
+    return b"".join(map(_encode_route, as_items(value)))
 
 
 def _hex(text: str) -> bytes | None:
@@ -178,8 +178,8 @@ def _hex(text: str) -> bytes | None:
         return None
 
 
-def _encode_hex(value: object) -> bytes:
-    data = _hex(_text(value))
+def encode_hex(value: object) -> bytes:
+    data = _hex(as_text(value))
     if data is None:
         raise ValueError(f"{value!r} is not hexadecimal; write text:... for text")
     return data
@@ -188,14 +188,14 @@ def _encode_hex(value: object) -> bytes:
 def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
     """Parse elements like ``1=0a0b`` into number and bytes."""
     found = []
-    for item in _items(value):
-        tag, equals, data = _text(item).partition("=")
+    for item in as_items(value):
+        tag, equals, data = as_text(item).partition("=")
         if not equals:
             raise ValueError(f"{item!r} is not a number, = and up to 255 bytes; write text:... for text")
-        payload = _verbatim(data) or _encode_hex(data)
+        payload = verbatim(data) or encode_hex(data)
         if len(payload) > 255:
             raise ValueError(f"{item!r} has more than 255 bytes")
-        found.append((_number(tag, 0, high), payload))
+        found.append((as_number(tag, 0, high), payload))
     return found
 
 
@@ -220,29 +220,29 @@ def _encode_message_type(value: object) -> bytes:
     for code, name in c.MESSAGE_TYPE_NAMES.items():
         if value == name:
             return bytes((code,))
-    return bytes((_number(value, 0, 255),))
+    return bytes((as_number(value, 0, 255),))
 
 
 _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.ADDRESS: _encode_address,
     Kind.ADDRESSES: _encode_addresses,
     Kind.PAIRS: _encode_pairs,
-    Kind.U8: _unsigned(1),
-    Kind.U16: _unsigned(2),
-    Kind.U32: _unsigned(4),
+    Kind.U8: unsigned(1),
+    Kind.U16: unsigned(2),
+    Kind.U32: unsigned(4),
     Kind.I32: _encode_i32,
-    Kind.U8S: _unsigned_list(1),
-    Kind.U16S: _unsigned_list(2),
+    Kind.U8S: unsigned_list(1),
+    Kind.U16S: unsigned_list(2),
     Kind.BOOL: _encode_bool,
     Kind.FLAG: _encode_flag,
-    Kind.STRING: _encode_string,
-    Kind.DOMAIN: _encode_domain,
-    Kind.DOMAINS: _encode_domains,
+    Kind.STRING: encode_string,
+    Kind.DOMAIN: encode_domain,
+    Kind.DOMAINS: encode_domains,
     Kind.ROUTES: _encode_routes,
     Kind.SUBOPTIONS: encode_suboptions,
     Kind.VENDOR: encode_vendor,
     Kind.MESSAGE_TYPE: _encode_message_type,
-    Kind.BYTES: _encode_hex,
+    Kind.BYTES: encode_hex,
 }
 _SINGLE = frozenset(Kind) - {
     Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR,

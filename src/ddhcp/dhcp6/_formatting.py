@@ -41,7 +41,7 @@ def _format_address(data: bytes) -> str:
 
 
 def _format_addresses(data: bytes) -> str:
-    return ", ".join(map(_format_address, values._chunks(data, c.ADDRESS_SIZE)))
+    return ", ".join(map(_format_address, values.chunks(data, c.ADDRESS_SIZE)))
 
 
 def _format_strings(data: bytes) -> str:
@@ -54,7 +54,7 @@ def _format_strings(data: bytes) -> str:
 def _format_time_server(code: int, data: bytes) -> str:
     if code not in (NTP_ADDRESS, NTP_MULTICAST, NTP_NAME):
         raise ValueError
-    return values._format_domain(data) if code == NTP_NAME else _format_address(data)
+    return values.format_domain(data) if code == NTP_NAME else _format_address(data)
 
 
 def _format_time_servers(data: bytes) -> str:
@@ -63,21 +63,21 @@ def _format_time_servers(data: bytes) -> str:
 
 def _format_vendor(data: bytes) -> str:
     suboptions = (f"{code}={value.hex()}" for code, value in read_options(data, _NUMBER_SIZE))
-    return ", ".join((values._format_number(_NUMBER_SIZE)(data[:_NUMBER_SIZE]), *suboptions))
+    return ", ".join((values.number_formatter(_NUMBER_SIZE)(data[:_NUMBER_SIZE]), *suboptions))
 
 
 _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.ADDRESS: _format_address,
     Kind.ADDRESSES: _format_addresses,
-    Kind.U8: values._format_number(1),
-    Kind.U32: values._format_number(4),
-    Kind.MAX_RT: values._format_number(4),
-    Kind.U16S: values._format_numbers(2),
+    Kind.U8: values.number_formatter(1),
+    Kind.U32: values.number_formatter(4),
+    Kind.MAX_RT: values.number_formatter(4),
+    Kind.U16S: values.numbers_formatter(2),
     Kind.STRING: printable,
     Kind.STRINGS: _format_strings,
-    Kind.DOMAIN: values._format_domain,
-    Kind.DOMAINS: values._format_domains,
+    Kind.DOMAIN: values.format_domain,
+    Kind.DOMAINS: values.format_domains,
     Kind.TIME_SERVERS: _format_time_servers,
     Kind.VENDOR: _format_vendor,
-    Kind.BYTES: values._format_hex,
+    Kind.BYTES: values.format_hex,
 }

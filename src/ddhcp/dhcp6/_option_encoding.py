@@ -25,7 +25,7 @@ def encode_option(option: int | str, value: object) -> bytes:
     if isinstance(value, list | tuple) and len(value) == 1 and kind in _SINGLE:
         value = value[0]
     try:
-        return _bounded(value if isinstance(value, bytes) else values._verbatim(value) or _ENCODERS[kind](value))
+        return _bounded(value if isinstance(value, bytes) else values.verbatim(value) or _ENCODERS[kind](value))
     except ValueError as error:
         name = f"{option_name(code)} ({code})" if code in OPTIONS else str(code)
         raise ValueError(f"DHCPv6 option {name} takes {kind.value}: {error}") from None
@@ -38,7 +38,7 @@ def _bounded(data: bytes) -> bytes:
 
 
 def _address(value: object) -> IPv6Address:
-    text = values._text(value).strip()
+    text = values.as_text(value).strip()
     try:
         address = IPv6Address(text[1:-1] if text.startswith("[") and text.endswith("]") else text)
     except ValueError:
@@ -53,56 +53,56 @@ def _encode_address(value: object) -> bytes:
 
 
 def _encode_addresses(value: object) -> bytes:
-    return b"".join(map(_encode_address, values._items(value, between=None)))
+    return b"".join(map(_encode_address, values.as_items(value, between=None)))
 
 
 def _encode_max_rt(value: object) -> bytes:
-    return values._number(value, 60, 86400).to_bytes(4, "big")
+    return values.as_number(value, 60, 86400).to_bytes(4, "big")
 
 
 def _encode_strings(value: object) -> bytes:
-    strings = (_bounded(values._encode_string(item)) for item in values._items(value))
+    strings = (_bounded(values.encode_string(item)) for item in values.as_items(value))
     return b"".join(len(string).to_bytes(2, "big") + string for string in strings)
 
 
 def _encode_time_server(value: object) -> bytes:
-    text = values._text(value).strip()
+    text = values.as_text(value).strip()
     if ":" not in text and not text.replace(".", "").isdecimal():  # an IPv4 address would pass as a name
-        return pack_option(NTP_NAME, values._encode_domain(text))
+        return pack_option(NTP_NAME, values.encode_domain(text))
     address = _address(text)
     return pack_option(NTP_MULTICAST if address.is_multicast else NTP_ADDRESS, address.packed)
 
 
 def _encode_time_servers(value: object) -> bytes:
-    return b"".join(map(_encode_time_server, values._items(value, between=None)))
+    return b"".join(map(_encode_time_server, values.as_items(value, between=None)))
 
 
 def _encode_suboption(value: object) -> bytes:
-    code, equals, data = values._text(value).partition("=")
+    code, equals, data = values.as_text(value).partition("=")
     if not equals:
         raise ValueError(f"{value!r} is not a number, = and a value")
-    payload = values._verbatim(data) or values._encode_hex(data)
-    return pack_option(values._number(code, 0, 0xFFFF), _bounded(payload))
+    payload = values.verbatim(data) or values.encode_hex(data)
+    return pack_option(values.as_number(code, 0, 0xFFFF), _bounded(payload))
 
 
 def _encode_vendor(value: object) -> bytes:
-    enterprise, *suboptions = values._items(value)
-    return values._unsigned(4)(enterprise) + b"".join(map(_encode_suboption, suboptions))
+    enterprise, *suboptions = values.as_items(value)
+    return values.unsigned(4)(enterprise) + b"".join(map(_encode_suboption, suboptions))
 
 
 _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.ADDRESS: _encode_address,
     Kind.ADDRESSES: _encode_addresses,
-    Kind.U8: values._unsigned(1),
-    Kind.U32: values._unsigned(4),
+    Kind.U8: values.unsigned(1),
+    Kind.U32: values.unsigned(4),
     Kind.MAX_RT: _encode_max_rt,
-    Kind.U16S: values._unsigned_list(2),
-    Kind.STRING: values._encode_string,
+    Kind.U16S: values.unsigned_list(2),
+    Kind.STRING: values.encode_string,
     Kind.STRINGS: _encode_strings,
-    Kind.DOMAIN: values._encode_domain,
-    Kind.DOMAINS: values._encode_domains,
+    Kind.DOMAIN: values.encode_domain,
+    Kind.DOMAINS: values.encode_domains,
     Kind.TIME_SERVERS: _encode_time_servers,
     Kind.VENDOR: _encode_vendor,
-    Kind.BYTES: values._encode_hex,
+    Kind.BYTES: values.encode_hex,
 }
 _SINGLE = frozenset((Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.BYTES))
