@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import fuzz_dhcp6
 from fuzz_peers import EXTENSIONS, KEYS, Known, Peer
 from fuzz_source import Source
 from scapy.all import IP, UDP, IPv6, rdpcap
@@ -150,6 +151,8 @@ def seeds(target: str) -> list[bytes]:
     match target:
         case "dhcp":
             return dhcp
+        case "dhcp6":
+            return fuzz_dhcp6.requests()
         case "swarm":
             return _swarm()
         case "node":

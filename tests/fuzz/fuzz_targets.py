@@ -14,6 +14,7 @@ from collections.abc import Callable
 from ipaddress import IPv4Network
 from types import SimpleNamespace
 
+import fuzz_dhcp6
 from fuzz_peers import KEYS
 from fuzz_session import fuzz_session
 from fuzz_source import Source
@@ -214,6 +215,7 @@ class NodeTarget:
 
 TARGETS: dict[str, Callable[[], Callable[[bytes], None]]] = {
     "dhcp": lambda: fuzz_dhcp,
+    "dhcp6": lambda: fuzz_dhcp6.fuzz_codec,
     "swarm": lambda: fuzz_swarm,
     "seal": lambda: fuzz_seal,
     "control": ControlTarget,

@@ -10,7 +10,7 @@ from fuzz_session import Session
 from fuzz_source import Source
 from fuzz_targets import TARGETS
 
-from ddhcp import swarm
+from ddhcp import dhcp6, swarm
 from ddhcp.control_protocol import protocol
 from ddhcp.dhcp import parse_request
 from ddhcp.settings import loader
@@ -60,6 +60,8 @@ def test_seeds_parse() -> None:
     for seed in seeds("dhcp"):
         message = parse_request(seed, leasequery=True) if seed[0] == 1 else None
         assert message is None or message.message_type
+    for seed in seeds("dhcp6"):
+        dhcp6.parse_request(seed)
     for seed in seeds("control"):
         protocol.parse_request(seed)
     for seed in seeds("settings"):

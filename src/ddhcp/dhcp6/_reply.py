@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from ..dhcp import DecodeError
 from . import constants as c
 from ._ia import Ia
 from ._message import Message, Relay
-from ._wire import OPTION_HEADER_SIZE, pack_option, pack_status, read_codes
+from ._wire import pack_option, pack_status, read_codes, read_options
 
 MAX_REPLY_OPTIONS: Final = 32768  # bytes; with the largest request mirrored, the reply still fits into a datagram
 
@@ -35,14 +36,23 @@ def build_reply(
         parts.append(ia.encode())
     room = MAX_REPLY_OPTIONS
     for code, value in options.items():
-        size = OPTION_HEADER_SIZE + len(value)
-        if size <= room:
-            room -= size
-            parts.append(pack_option(code, value))
+        packed = _pack_time_servers(value) if code == c.OPT_NTP_SERVER else pack_option(code, value)
+        if len(packed) <= room:
+            room -= len(packed)
+            parts.append(packed)
     data = b"".join(parts)
     for relay in reversed(request.relays):
         data = _mirrored(relay).wrap(c.RELAY_REPLY, data)
     return data
+
+
+def _pack_time_servers(value: bytes) -> bytes:
+    """Encode an instance of option 56 for each sub-option, since one may hold only one server (RFC 5908 4)."""
+    try:
+        servers = [pack_option(code, server) for code, server in read_options(value)]
+    except DecodeError:  # configured as raw bytes
+        servers = [value]
+    return b"".join([pack_option(c.OPT_NTP_SERVER, server) for server in servers])
 
 
 def _mirrored(relay: Relay) -> Relay:

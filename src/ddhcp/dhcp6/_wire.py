@@ -8,7 +8,7 @@ from typing import Final
 from ..dhcp import DecodeError
 from . import constants as c
 
-OPTION_HEADER_SIZE: Final = 4
+_OPTION_HEADER_SIZE: Final = 4
 _write_option_header: Final = struct.Struct("!HH").pack  # bound once: attribute lookup is slow in compiled code
 
 
@@ -23,7 +23,7 @@ def read_options(data: bytes, position: int = 0) -> list[tuple[int, bytes]]:
     options: list[tuple[int, bytes]] = []
     size = len(data)
     while position < size:
-        start = position + OPTION_HEADER_SIZE
+        start = position + _OPTION_HEADER_SIZE
         if start > size:
             raise DecodeError("truncated-option")
         end = start + (data[position + 2] << 8 | data[position + 3])
