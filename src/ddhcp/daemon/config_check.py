@@ -18,6 +18,7 @@ from ..core.views import NetworkView
 from ..dhcp import option_name
 from ..settings import Settings, dhcp, locate_problems, names, schema, with_error_source
 from ..settings.config_warnings import config_warnings
+from ..settings.families import networks6
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
 from .core_config import hook_command, key_source, network_mismatches, network_warnings, node_config, pool_network
@@ -62,7 +63,7 @@ def client_networks(settings: Settings) -> list[NetworkView]:
     """Return the networks of the existing client interfaces, with their default options."""
     found = [
         found
-        for name in settings[schema.CLIENT_INTERFACES]
+        for name in schema.ipv4_interfaces(settings)
         if (found := _find_interface(name)) is not None and found.ipv4
     ]
     if not found:
@@ -131,15 +132,23 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
 
 
 def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
-    """The client interfaces that have an address, and a warning for each of the others."""
+    """Return the client interfaces that are ready for DHCPv4, and a warning for each that should be but is not."""
     found, warnings = [], []
+    in_ipv4, has_ipv6 = schema.ipv4_interfaces(settings), bool(networks6(settings))
     for name in settings[schema.CLIENT_INTERFACES]:
         interface = _find_interface(name)
-        if interface is not None and interface.ipv4 is not None:
+        if interface is None:
+            reason = "is not on this machine; it is served once it is ready"
+        elif name not in in_ipv4 or (interface.ipv4 is None and not schema.expects_ipv4(settings)):
+            continue
+        elif interface.ipv4 is not None:
             found.append(interface)
             continue
-        lack = "is not on this machine" if interface is None else "has no IPv4 address"
-        warnings.append(Problem(f"{name} {lack}; it is served once it is ready", schema.CLIENT_INTERFACES.place))
+        elif has_ipv6:
+            reason = "has no IPv4 address, so it gets DHCPv6 only; if that is intended, list it in ipv6-only-interfaces"
+        else:
+            reason = "has no IPv4 address; it is served once it is ready"
+        warnings.append(Problem(f"{name} {reason}", schema.CLIENT_INTERFACES.place))
     return found, warnings
 
 
@@ -147,7 +156,7 @@ def _mismatch_warnings(settings: Settings, clients: Sequence[Interface]) -> Iter
     """Warn about client interfaces whose network does not fit the pool."""
     config = node_config(settings, pool_network(settings, clients), clients)
     yield from network_warnings(settings, config, clients)
-    for mismatch in network_mismatches(config, clients, len(settings[schema.CLIENT_INTERFACES])):
+    for mismatch in network_mismatches(config, clients, len(schema.ipv4_interfaces(settings))):
         yield Problem(mismatch.text, schema.NETWORK_SETTING.place)
     for subnet in config.policy.subnets:
         for code in replaced_options(subnet.network, config.options):

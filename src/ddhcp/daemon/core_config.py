@@ -16,6 +16,7 @@ from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
+from ..settings.families import networks4
 from ..settings.policy import make_policy, pool_problems
 from ..settings.router_checks import router_problems
 from ..settings.setting import Problem
@@ -66,7 +67,7 @@ def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.
     for found in _link_networks(clients):
         if MIN_PREFIX_LEN <= found.prefixlen < UNNUMBERED:
             return found.supernet(new_prefix=min(found.prefixlen, 32 - settings[schema.BLOCK_BITS]))
-    if not settings.all_of(dhcp.SUBNET) and clients and clients[0].ipv4 is not None:
+    if schema.expects_ipv4(settings) and not networks4(settings) and clients and clients[0].ipv4 is not None:
         return ipaddress.IPv4Network(clients[0].ipv4, strict=False)  # make_pool explains why it cannot be served
     return ipaddress.IPv4Network((defaults.DEFAULT_PREFIX, defaults.DEFAULT_PREFIX_LEN))
 
@@ -93,8 +94,13 @@ def _with_implied_networks(
     first = next((each for each in clients if home in _link_networks([each])), None)
     serves_prefix = first is not None and not is_enclosed and (any(inside) or not _has_subnet(first, policy))
     # Version 0.2 accepted relays for one prefix, and listened for them on other interfaces without leasing there.
-    is_one_relayed_prefix = policy.has_relays and serves_prefix and all(inside)
+    is_one_relayed_prefix = _has_relays(policy) and serves_prefix and all(inside)
     return replace(policy, serves_prefix=serves_prefix, serves_links=not is_one_relayed_prefix)
+
+
+def _has_relays(policy: Policy) -> bool:
+    """Return whether any DHCPv4 relay agent is configured."""
+    return bool(policy.relays) or any(subnet.relays for subnet in policy.subnets)
 
 
 def _has_subnet(interface: Interface, policy: Policy) -> bool:
@@ -103,7 +109,7 @@ def _has_subnet(interface: Interface, policy: Policy) -> bool:
 
 
 def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
-    return sum(each.ipv4 is not None for each in clients) >= len(settings[schema.CLIENT_INTERFACES])
+    return sum(each.ipv4 is not None for each in clients) >= len(schema.ipv4_interfaces(settings))
 
 
 def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
@@ -116,7 +122,7 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
         found += pool_problems(
             settings, policy, config.pool, _link_networks(clients)
         )  # an interface that comes up later may resolve these
-    if policy.serves_links and policy.has_relays and not policy.ranges:
+    if policy.serves_links and _has_relays(policy) and not policy.ranges:
         for interface in clients:
             if interface.ipv4 is not None and interface.ipv4[1] < UNNUMBERED and not _has_subnet(interface, policy):
                 reason = f"{interface.name} has no [[subnet]], so all of {_link_networks([interface])[0]} is leased; "
@@ -129,10 +135,10 @@ def _client_networks(
     settings: Settings, pool: ipaddress.IPv4Network, clients: Sequence[Interface]
 ) -> list[ipaddress.IPv4Network]:
     """Return all client networks: interface networks, subnets, and the pool if relays serve all of it."""
-    found = _link_networks(clients)
-    found += [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
+    found = _link_networks(clients) + networks4(settings)
+    has_relays = any(relay.version == 4 for relay in settings[dhcp.RELAYS])
     is_numbered = all(network.prefixlen < UNNUMBERED for network in found)
-    return [*found, pool] if settings[dhcp.RELAYS] or not clients or not is_numbered else found
+    return [*found, pool] if has_relays or not clients or not is_numbered else found
 
 
 def node_config(
@@ -201,7 +207,7 @@ def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interfa
         fields: dict[str, object] = {"interface": interface.name, "network": str(network)}
         is_small = network.prefixlen < UNNUMBERED and network.num_addresses < config.pool.block_size
         has_range = any(ipaddress.IPv4Address(x.first) in each for x in policy.ranges for each in networks)
-        if not network.overlaps(pool) and not policy.has_relays and not has_range:
+        if not network.overlaps(pool) and not _has_relays(policy) and not has_range:
             text = f"{interface.name} is in {network}, which has no address of the pool {pool}; add a [[subnet]] for it"
             found.append(NetworkMismatch("pool-elsewhere", fields | {"pool": str(pool)}, text))
         elif network.overlaps(pool) and is_small and interface_count == 1:

@@ -20,7 +20,8 @@ from ..console.errors import StartError
 from ..core import NodeConfig
 from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config
-from ..settings import Settings, dhcp, load, parse, schema
+from ..settings import Settings, load, parse, schema
+from ..settings.families import networks4
 from .host_network import local_host_network
 from .lease_import import LeaseCounts, import_leases
 from .model import ImportFailed, ImportModel
@@ -180,8 +181,7 @@ def _save(given: argparse.Namespace, generated: Output) -> None:
 
 def _config(settings: Settings) -> NodeConfig:
     """Build the core's configuration for the lease import. ``network`` defaults to the first subnet."""
-    subnets = (entry.get(dhcp.SUBNET_NETWORK) for entry in settings.all_of(dhcp.SUBNET))
-    network = settings[schema.NETWORK_SETTING] or next(subnets, None)
+    network = settings[schema.NETWORK_SETTING] or next(iter(networks4(settings)), None)
     if network is None:
         raise ImportFailed("the configuration has no subnet for the leases; add a [[subnet]]")
     return node_config(settings, network.supernet(new_prefix=min(network.prefixlen, 32 - settings[schema.BLOCK_BITS])))

@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass
 
 from ..console.durations import whole_number
+from .addresses6 import is_ipv6
 from .value_types import MAX_EXCERPT, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length
@@ -67,6 +68,8 @@ class _Network:
         return self.parse(value)
 
     def parse(self, text: str) -> ipaddress.IPv4Network:
+        if is_ipv6(text):
+            raise BadValue(f"{excerpt(text)} is IPv6, but this key takes IPv4; an IPv6 network is a [[subnet]]")
         parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_EXCERPT else []
         address = read_ipv4(parts[0]) if parts else None
         if address is None:

@@ -43,6 +43,8 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
         lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.GLOBAL_LEASE_TIME]))
         if place[-1] in (dhcp.RENEWAL_TIME.name, dhcp.REBINDING_TIME.name) and value >= lease_s:
             yield Problem(f"is ignored, because it is not shorter than the lease time of {lease_s} s", place)
+        elif place[-1] == dhcp.PREFERRED_LIFETIME.name and value > lease_s:
+            yield Problem(f"is cut to the lease time of {lease_s} s; raise lease-time", place)
 
 
 def _v6only_wait_warning(name: str, value: int) -> str | None:

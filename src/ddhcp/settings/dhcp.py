@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from ..core import config as core
 from ..core import policy
+from ..core.ipv6.prefix import Range6
 from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, SOURCE, AddressRange
+from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, EitherFamily, PrefixPool
 from .durations import LeaseTime, Seconds
 from .option_match import SENT
 from .options import OPTION_NAME, OPTIONS
@@ -22,6 +24,11 @@ MAX_ROUTERS = 64
 MAX_NAMES = 4096  # identifiers per host, or values per criterion
 MAX_LIST = 1024  # entries of one list
 _Names = tuple[bytes, ...]
+_Ranges = tuple[AddressRange | Range6, ...]
+_Sources = tuple[IPv4Network | IPv6Network, ...]
+ANY_NETWORK = EitherFamily(NETWORK, NETWORK6)
+_RANGES = ListOf(EitherFamily(RANGE, RANGE6), MAX_LIST)
+_SOURCES = ListOf(EitherFamily(SOURCE, SOURCE6), MAX_LIST)
 
 _conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Policy()
 
@@ -30,7 +37,7 @@ _conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Polic
 
 LEASE_TIME = Setting(
     "lease-time", LeaseTime(), core.DEFAULT_LEASE_TIME_S,
-    "Lease time for clients that request none", example="12h",
+    "Lease time for clients that request none; in DHCPv6, the valid lifetime", example="12h",
     reloadable=True,
 )  # fmt: skip
 MIN_LEASE_TIME: Setting[int | None] = Setting(
@@ -76,9 +83,14 @@ V6ONLY_WAIT: Setting[int | None] = Setting(
     "How long IPv6-only capable clients should disable DHCPv4 (option 108, RFC 8925)", "not sent", example="30m",
     reloadable=True,
 )  # fmt: skip
+PREFERRED_LIFETIME: Setting[int | None] = Setting(
+    "preferred-lifetime", LeaseTime(), None, "How long a DHCPv6 client uses an address or prefix for new connections",
+    "the lease time", example="8h", reloadable=True,
+)  # fmt: skip
+IPV4_PROFILE: tuple[Setting[object], ...] = (NEXT_SERVER, BOOT_FILE, SERVER_NAME, BROADCAST, V6ONLY_WAIT)
+IPV6_PROFILE: tuple[Setting[object], ...] = (PREFERRED_LIFETIME,)
 PROFILE: tuple[Setting[object], ...] = (
-    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED, NEXT_SERVER, BOOT_FILE,
-    SERVER_NAME, BROADCAST, V6ONLY_WAIT,
+    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED, *IPV4_PROFILE, *IPV6_PROFILE,
 )  # fmt: skip
 OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {}, "DHCP options that extend or override the global ones", "none",
@@ -124,9 +136,10 @@ DENY: Setting[_Names] = Setting(
     "dhcp.deny", ListOf(MAC, MAX_RESERVATIONS), (), "MAC addresses that are denied service",
     example=["02:00:5e:00:00:66"], reloadable=True,
 )  # fmt: skip
-RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "dhcp.relays", ListOf(SOURCE, MAX_LIST), (),
-    "Accepted relay agents (giaddr), in addition to those listed in subnets",
+RELAYS: Setting[_Sources] = Setting(
+    "dhcp.relays", _SOURCES, (),
+    "Accepted relay agents (giaddr or link-address), in addition to those listed in subnets. While no IPv6 relay is "
+    "listed, all are accepted",
     example=["10.0.5.1"], reloadable=True,
 )  # fmt: skip
 RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
@@ -134,8 +147,8 @@ RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "Interfaces on which configured relay agents are accepted even if the route back to them uses another interface "
     "(asymmetric routing)", example=["uplink0"], reloadable=True,
 )  # fmt: skip
-RANGES: Setting[tuple[AddressRange, ...]] = Setting(
-    "dhcp.ranges", ListOf(RANGE, MAX_LIST), (), "Ranges to lease dynamically in the networks of the client interfaces",
+RANGES: Setting[_Ranges] = Setting(
+    "dhcp.ranges", _RANGES, (), "Ranges to lease dynamically in the networks of the client interfaces",
     "all addresses", example=["10.0.0.100-10.0.0.199"], flags=("--range",), reloadable=True,
     flag_help="lease only these addresses of a client interface's network; repeatable",
 )  # fmt: skip
@@ -224,14 +237,20 @@ HOST_CLIENT_ID: Setting[_Names] = Setting(
     "client-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the client identifier (raw value of option 61)"
 )
 HOST_DUID: Setting[_Names] = Setting(
-    "duid", OneOrMore(OCTETS, MAX_NAMES), (), "Match the DUID in the client identifier (RFC 4361)"
+    "duid", OneOrMore(OCTETS, MAX_NAMES), (), "Match the DUID: in DHCPv6, or in a client identifier (RFC 4361)"
 )
 HOST_CALLED: Setting[tuple[str, ...]] = Setting(
     "called", OneOrMore(Text("a host name"), MAX_NAMES), (),
     "Match the host name that the client sends, ignoring case; any client can forge it",
 )  # fmt: skip
 HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
-    "address", ADDRESS, None, "Reserved IP address, anywhere in a subnet", "none: the host gets a dynamic address"
+    "address", ADDRESS, None,
+    "Reserved IP address, anywhere in a subnet. It may also be an IPv6 address, or a list with one of each family",
+    "none: the host gets a dynamic address",
+)  # fmt: skip
+HOST_ADDRESS6: Setting[IPv6Address | None] = Setting("address6", ADDRESS6, None, "The IPv6 part of `address`")
+HOST_PREFIX: Setting[IPv6Network | None] = Setting(
+    "prefix", NETWORK6, None, "Reserved IPv6 prefix to delegate, in a prefix pool or outside", "none"
 )
 HOST_HOSTNAME: Setting[str | None] = Setting(
     "hostname", Text("a host name"), None, "Host name assigned to the client", "none"
@@ -260,8 +279,8 @@ RESERVATION = Entries(
     "A host reservation: a fixed address, options or a denial. It is matched by any of mac, client-id, duid, "
     "called and its relay port.",
     (
-        HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_HOSTNAME,
-        NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS,
+        HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_PREFIX,
+        HOST_HOSTNAME, NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS,
     ),
     MAX_RESERVATIONS, PROFILE, reloadable=True,
     example={"mac": "02:00:5e:10:00:01", "address": "10.0.0.17", "hostname": "printer", "name": "printer"},
@@ -296,8 +315,8 @@ ANY_OF: Setting[tuple[str, ...]] = Setting(
 )  # fmt: skip
 ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match clients that are in every listed class")
 NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "Match clients that are in none of these classes")
-CLASS_RANGES: Setting[tuple[AddressRange, ...]] = Setting(
-    "ranges", ListOf(RANGE, MAX_LIST), (),
+CLASS_RANGES: Setting[_Ranges] = Setting(
+    "ranges", _RANGES, (),
     "Address ranges exclusive to this client class; when they are full, members get ordinary addresses",
     "none",
 )  # fmt: skip
@@ -312,9 +331,14 @@ CLASS = Entries(
     MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
 
-SUBNET_NETWORK: Setting[IPv4Network | None] = Setting("network", NETWORK, None, "Prefix of the subnet, /8 to /30")
-SUBNET_RANGES: Setting[tuple[AddressRange, ...]] = Setting(
-    "ranges", ListOf(RANGE, MAX_LIST), (), "Dynamic address ranges of the subnet", "all addresses"
+SUBNET_NETWORK: Setting[IPv4Network | IPv6Network | None] = Setting(
+    "network", ANY_NETWORK, None, "Prefix of the subnet: /8 to /30 in IPv4, usually /64 in IPv6"
+)
+SUBNET_RANGES: Setting[_Ranges] = Setting(
+    "ranges", _RANGES, (), "Dynamic address ranges of the subnet", "all addresses"
+)
+PREFIX_POOLS: Setting[tuple[PrefixPool, ...]] = Setting(
+    "prefix-pools", ListOf(PREFIX_POOL, MAX_LIST), (), "Prefixes to delegate to routers in this IPv6 subnet"
 )
 SUBNET_RESERVATIONS_ONLY = Setting(
     "reservations-only",
@@ -325,8 +349,8 @@ SUBNET_RESERVATIONS_ONLY = Setting(
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
     "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Default routers of the subnet; these addresses are never leased"
 )
-SUBNET_RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "relays", ListOf(SOURCE, MAX_LIST), (), "Relay agents (giaddr) that select this subnet"
+SUBNET_RELAYS: Setting[_Sources] = Setting(
+    "relays", _SOURCES, (), "Relay agents (giaddr or link-address) that select this subnet"
 )
 SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(
     "only",
@@ -340,10 +364,10 @@ SUBNET_INTERFACE: Setting[str | None] = Setting(
 )
 SUBNET = Entries(
     "subnet",
-    "An IPv4 network with clients, on a client interface or behind relays. Where several subnets share a link, a "
-    "client gets an address from the first that has one.",
+    "An IPv4 or IPv6 network with clients, on a client interface or behind relays. Where several subnets share a link, "
+    "a client gets an address from the first that has one.",
     (
-        SUBNET_NETWORK, NAME, SUBNET_RANGES, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
+        SUBNET_NETWORK, NAME, SUBNET_RANGES, PREFIX_POOLS, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
         SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS,
     ),
     MAX_SUBNETS, PROFILE, reloadable=True, required=("network",),

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from ..console.errors import SettingsError, StartError
 from .bounded_read import read_bounded
+from .families import read_fields
 from .line_numbers import line_of, lines_of_keys
 from .options import OPTIONS, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
@@ -109,12 +110,10 @@ class _Reader:
 
     def _entry(self, entries: Entries, table: Mapping[str, object], place: Place) -> Entry:
         known = {setting.name: setting for setting in (*entries.settings, *entries.profile)}
-        values: dict[str, object] = {}
-        for name, value in table.items():
-            if name not in known:
-                self.problems.append(Problem(unknown_key_message(name, entries.name), (*place, name)))
-                continue
-            values[name] = self._read(known[name], value, (*place, name))
+        if unknown := [name for name in table if name not in known]:
+            self.problems += [Problem(unknown_key_message(name, entries.name), (*place, name)) for name in unknown]
+            table = {name: value for name, value in table.items() if name in known}
+        values = read_fields(known, table, lambda setting, value, name: self._read(setting, value, (*place, name)))
         missing = [name for name in entries.required if name not in table]
         if missing:
             self.problems.append(Problem(f"lacks {' and '.join(missing)}", place))

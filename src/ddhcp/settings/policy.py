@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from ipaddress import IPv4Address, IPv4Network
+from collections.abc import Callable, Iterable, Iterator
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from itertools import product
 from typing import TypeVar
 
 from ..core import policy as core
 from ..core.errors import ConfigError
+from ..core.ipv6.prefix import Prefix, Range6
 from ..core.pool import Pool
 from ..dhcp.constants import OPT_SERVER_ID
 from . import dhcp
 from .addresses import AddressRange
+from .families import networks4
 from .option_match import conditions
 from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
 
 T = TypeVar("T")
+
+_IN_IPV6: dict[Setting[object], str] = {
+    dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
+}
 
 
 class _BuiltReservations:
@@ -63,9 +70,13 @@ def pool_problems(
 
     ``links``: the networks of the client interfaces, or None if some are unknown.
     """
-    tables = {"reservations": dhcp.RESERVATION, "classes": dhcp.CLASS, "subnets": dhcp.SUBNET}
+    tables = {
+        "reservations": settings.all_of(dhcp.RESERVATION),
+        "classes": settings.all_of(dhcp.CLASS),
+        "subnets": [entry for entry in settings.all_of(dhcp.SUBNET) if not _is_ipv6(entry)],
+    }
     return [
-        Problem(reason, settings.all_of(tables[field])[position].place if field in tables else dhcp.RANGES.place)
+        Problem(reason, tables[field][position].place if field in tables else dhcp.RANGES.place)
         for field, position, reason in policy.misfits(pool, _networks(links) if links is not None else None)
     ]
 
@@ -85,18 +96,22 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
     reservations = all_of(dhcp.RESERVATION, _BUILT.next_round())
     assigned = {name for host in reservations for name in host.classes}
     classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
-    subnets = all_of(dhcp.SUBNET, _subnet)
+    for_all = _ranges6(settings[dhcp.RANGES])
+    subnets = all_of(dhcp.SUBNET, lambda entry: _subnet6(entry, for_all) if _is_ipv6(entry) else _subnet(entry))
     problems += _duplicates(settings) + _overlapping(settings) + _unknown_classes(settings)
+    problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
     if problems:
         return None, problems
     try:
-        return core.Policy(
+        policy = core.Policy(
             everyone=_global_profile(settings),
             reservations=reservations,
             classes=classes,
-            subnets=subnets,
+            subnets=tuple(each for each in subnets if isinstance(each, core.Subnet)),
+            subnets6=tuple(each for each in subnets if isinstance(each, core.Subnet6)),
             denied=frozenset(settings[dhcp.DENY]),
             relays=_networks(settings[dhcp.RELAYS]),
+            relays6=_prefixes(settings[dhcp.RELAYS]),
             relay_interfaces=settings[dhcp.RELAY_INTERFACES],
             ranges=_ranges(settings[dhcp.RANGES]),
             ignore_client_id=settings[dhcp.IGNORE_CLIENT_ID],
@@ -115,16 +130,48 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
                 max_declined_share=settings[dhcp.MAX_DECLINED_SHARE],
             ),
             limits=core.Limits(**{name: settings[setting] for name, setting in dhcp.LIMITS.items()}),  # type: ignore[arg-type]
-        ), []
+        )
     except ConfigError as error:
         return None, [Problem(str(error), ("dhcp",))]
+    has_fixed6 = any(host.address6 or host.prefix6 for host in reservations)
+    if policy.subnets6 or for_all or has_fixed6 or any(each.ranges6 for each in classes):
+        from .ipv6_checks import ipv6_problems  # a DHCPv4 server does not load it
+
+        problems = ipv6_problems(settings, policy)
+    return None if problems else policy, problems
+
+
+def _is_ipv6(subnet: Entry) -> bool:
+    return isinstance(subnet.get(dhcp.SUBNET_NETWORK), IPv6Network)
+
+
+def _of_other_family(subnet: Entry) -> Iterator[Problem]:
+    """Find the keys, ranges and relays of a subnet that only the other address family has."""
+    is_ipv6 = _is_ipv6(subnet)
+    own, other = ("IPv6", "IPv4") if is_ipv6 else ("IPv4", "IPv6")
+    elsewhere = f"move it to an {other} [[subnet]]"
+    for setting in (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else (dhcp.PREFIX_POOLS, *dhcp.IPV6_PROFILE):
+        if subnet.has(setting):
+            reason = f"has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
+            yield Problem(reason, (*subnet.place, setting.name))
+    for listing in (dhcp.SUBNET_RANGES, dhcp.SUBNET_RELAYS):
+        for each in subnet.get(listing):
+            if isinstance(each, Range6 | IPv6Network) != is_ipv6:
+                yield Problem(f"{each} is {other}, unlike this subnet; {elsewhere}", (*subnet.place, listing.name))
 
 
 def _duplicates(settings: Settings) -> list[Problem]:
     """Find duplicate class and subnet names, and duplicate reservation identifiers within a subnet."""
     problems: list[Problem] = []
-    networks = [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
-    subnet_at = core.finder([_network(network) for network in networks])
+    subnet_at = core.finder(_networks(networks4(settings)))
+
+    def subnets_of(entry: Entry) -> list[object]:
+        """Name the subnets in which a host's identifiers must be unique, as the core's policy does."""
+        address, address6 = entry.get(dhcp.HOST_ADDRESS), entry.get(dhcp.HOST_ADDRESS6)
+        number = subnet_at(int(address)) if address is not None else None
+        found: list[object] = [number] if number is not None else list(entry.get(dhcp.IN_SUBNETS))
+        return [*found, address6.packed[:8]] if address6 is not None else found or [None]
+
     unique: tuple[tuple[Entries, Setting[object]], ...] = (
         (dhcp.RESERVATION, dhcp.HOST_MAC), (dhcp.RESERVATION, dhcp.HOST_CLIENT_ID), (dhcp.RESERVATION, dhcp.HOST_DUID),
         (dhcp.RESERVATION, dhcp.HOST_CALLED), (dhcp.RESERVATION, dhcp.HOST_ADDRESS), (dhcp.CLASS, dhcp.CLASS_NAME),
@@ -136,17 +183,14 @@ def _duplicates(settings: Settings) -> list[Problem]:
         for entry in settings.all_of(entries):
             if not (given := entry.values.get(name)):
                 continue
-            address = entry.get(dhcp.HOST_ADDRESS) if isinstance(given, tuple) else None
-            subnet: object = subnet_at(int(address)) if address is not None else None
-            if subnet is None and isinstance(given, tuple):
-                subnet = entry.get(dhcp.IN_SUBNETS)
-            for value in given if isinstance(given, tuple) else (given,):
+            for subnet, value in product(subnets_of(entry), given) if isinstance(given, tuple) else [(None, given)]:
                 key = (subnet, value.lower() if isinstance(value, str) and setting is dhcp.HOST_CALLED else value)
                 other = seen.setdefault(key, entry)
                 if other is not entry:
                     text = value.hex(":") if isinstance(value, bytes) else str(value)
                     reason = f"{text} is already used by {entries.name}[{int(other.place[-1]) + 1}]"
                     problems.append(Problem(reason, (*entry.place, setting.name)))
+                    break
     return problems
 
 
@@ -155,30 +199,34 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
     problems: list[Problem] = []
     known = [core.KNOWN]
 
+    def require_names(names: Iterable[str], place: tuple[str | int, ...]) -> None:
+        for name in names:
+            if name not in known:
+                hint = did_you_mean(name, known) or f"; there are {', '.join(known)}"
+                problems.append(Problem(f"no class {name} is defined before this{hint}", place))
+
     def require(entry: Entry, *given: Setting[tuple[str, ...]]) -> None:
         for setting in given:
-            for name in entry.get(setting):
-                if name not in known:
-                    hint = did_you_mean(name, known) or f"; there are {', '.join(known)}"
-                    problems.append(
-                        Problem(f"no class {name} is defined before this{hint}", (*entry.place, setting.name))
-                    )
+            require_names(entry.get(setting), (*entry.place, setting.name))
 
     for entry in settings.all_of(dhcp.CLASS):
         require(entry, dhcp.ANY_OF, dhcp.ALL_OF, dhcp.NONE_OF)
         known.append(entry.get(dhcp.CLASS_NAME))
     for entry in settings.all_of(dhcp.SUBNET):
         require(entry, dhcp.SUBNET_ONLY)
+        for position, pool in enumerate(entry.get(dhcp.PREFIX_POOLS)):
+            require_names(pool.only, (*entry.place, dhcp.PREFIX_POOLS.name, position))
     for entry in settings.all_of(dhcp.RESERVATION):
         require(entry, dhcp.HOST_CLASSES)
     return problems
 
 
 def _overlapping(settings: Settings) -> list[Problem]:
-    """Find overlapping subnets, and report the later one in the file."""
+    """Find overlapping IPv4 subnets, and report the later one in the file."""
     problems: list[Problem] = []
     outer: tuple[IPv4Network, Entry] | None = None
-    found = [(network, entry) for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
+    in_ipv4 = [entry for entry in settings.all_of(dhcp.SUBNET) if not _is_ipv6(entry)]
+    found = zip(networks4(settings), in_ipv4, strict=True)
     for each in sorted(found, key=lambda pair: pair[0]):  # supernets sort first
         if outer is None or not each[0].subnet_of(outer[0]):
             outer = each
@@ -228,6 +276,7 @@ def _make_profile(get: Callable[..., object], lease_s: int | None, options: obje
         server_name=_bytes(of(dhcp.SERVER_NAME)),
         broadcast=core.Broadcast(broadcast) if broadcast is not None else None,
         v6only_wait_s=of(dhcp.V6ONLY_WAIT),
+        preferred_lifetime_s=of(dhcp.PREFERRED_LIFETIME),
     )
 
 
@@ -235,7 +284,7 @@ def _make_profile(get: Callable[..., object], lease_s: int | None, options: obje
 
 
 def _reservation(entry: Entry) -> core.Reservation:
-    address = entry.get(dhcp.HOST_ADDRESS)
+    address, address6, prefix = entry.get(dhcp.HOST_ADDRESS), entry.get(dhcp.HOST_ADDRESS6), entry.get(dhcp.HOST_PREFIX)
     return core.Reservation(
         hardware_addresses=entry.get(dhcp.HOST_MAC),
         client_ids=entry.get(dhcp.HOST_CLIENT_ID),
@@ -251,6 +300,8 @@ def _reservation(entry: Entry) -> core.Reservation:
         deny=entry.get(dhcp.DENIED),
         name=entry.get(dhcp.NAME) or "",
         is_shared=entry.is_shared,
+        address6=int(address6) if address6 is not None else None,
+        prefix6=_prefix(prefix) if prefix is not None else None,
     )
 
 
@@ -269,6 +320,7 @@ def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
         all_of=entry.get(dhcp.ALL_OF),
         none_of=entry.get(dhcp.NONE_OF),
         ranges=_ranges(entry.get(dhcp.CLASS_RANGES)),
+        ranges6=_ranges6(entry.get(dhcp.CLASS_RANGES)),
         profile=_profile(entry),
         deny=entry.get(dhcp.DENIED),
     )
@@ -276,7 +328,7 @@ def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
 
 def _subnet(entry: Entry) -> core.Subnet:
     network = entry.get(dhcp.SUBNET_NETWORK)
-    assert network is not None, "it is required"
+    assert isinstance(network, IPv4Network)
     return core.Subnet(
         network=_network(network),
         name=entry.get(dhcp.NAME) or "",
@@ -284,6 +336,25 @@ def _subnet(entry: Entry) -> core.Subnet:
         routers=_addresses(entry.get(dhcp.SUBNET_ROUTERS)),
         relays=_networks(entry.get(dhcp.SUBNET_RELAYS)),
         is_dynamic=not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY),
+        only=entry.get(dhcp.SUBNET_ONLY),
+        interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
+        profile=_profile(entry),
+    )
+
+
+def _subnet6(entry: Entry, for_all: tuple[Range6, ...]) -> core.Subnet6:
+    """Build an IPv6 subnet. Without ranges of its own, it gets those of ``for_all`` that lie in it."""
+    network, is_dynamic = entry.get(dhcp.SUBNET_NETWORK), not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
+    assert isinstance(network, IPv6Network)
+    prefix = _prefix(network)
+    inherited = tuple(each for each in for_all if is_dynamic and each.first in prefix and each.last in prefix)
+    return core.Subnet6(
+        network=prefix,
+        name=entry.get(dhcp.NAME) or "",
+        ranges=_ranges6(entry.get(dhcp.SUBNET_RANGES)) or inherited,
+        prefix_pools=tuple(core.PrefixPool(_prefix(x.prefix), x.length, x.only) for x in entry.get(dhcp.PREFIX_POOLS)),
+        relays=_prefixes(entry.get(dhcp.SUBNET_RELAYS)),
+        is_dynamic=is_dynamic,
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=_profile(entry),
@@ -298,8 +369,12 @@ def _all_bytes(texts: Iterable[str]) -> tuple[bytes, ...]:
     return tuple(text.encode() for text in texts)
 
 
-def _ranges(spans: Iterable[AddressRange]) -> tuple[core.AddressRange, ...]:
-    return tuple(core.AddressRange(int(span.first), int(span.last)) for span in spans)
+def _ranges(spans: Iterable[AddressRange | Range6]) -> tuple[core.AddressRange, ...]:
+    return tuple(core.AddressRange(int(x.first), int(x.last)) for x in spans if isinstance(x, AddressRange))
+
+
+def _ranges6(spans: Iterable[AddressRange | Range6]) -> tuple[Range6, ...]:
+    return tuple(span for span in spans if isinstance(span, Range6))
 
 
 def _addresses(addresses: Iterable[IPv4Address]) -> tuple[int, ...]:
@@ -310,5 +385,13 @@ def _network(network: IPv4Network) -> core.Network:
     return core.Network(int(network.network_address), network.prefixlen)
 
 
-def _networks(networks: Iterable[IPv4Network]) -> tuple[core.Network, ...]:
-    return tuple(map(_network, networks))
+def _networks(networks: Iterable[IPv4Network | IPv6Network]) -> tuple[core.Network, ...]:
+    return tuple(_network(network) for network in networks if isinstance(network, IPv4Network))
+
+
+def _prefix(network: IPv6Network) -> Prefix:
+    return Prefix(int(network.network_address), network.prefixlen)
+
+
+def _prefixes(networks: Iterable[IPv4Network | IPv6Network]) -> tuple[Prefix, ...]:
+    return tuple(_prefix(network) for network in networks if isinstance(network, IPv6Network))

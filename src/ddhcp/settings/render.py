@@ -11,6 +11,7 @@ from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
 from ..dhcp import OPTIONS, option_aliases, option_name, option_text
 from . import dhcp
+from .addresses6 import PrefixPool
 from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
 from .setting import Entries, Setting, Settings
 from .value_types import toml, toml_key
@@ -196,7 +197,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
         for entry in settings.all_of(entries):
             yield ""
             yield f"[[{entries.name}]]"
-            yield from (f"{name} = {toml(to_toml_value(value))}" for name, value in entry.values.items())
+            yield from (f"{name} = {toml(value)}" for name, value in to_toml_table(entry.values).items())
 
 
 def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
@@ -214,6 +215,15 @@ def _one_line(source: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in source)
 
 
+def to_toml_table(values: Mapping[str, object]) -> dict[str, object]:
+    """Convert the values of a reservation, class or subnet to a TOML table that reads back the same."""
+    table = {name: to_toml_value(value) for name, value in values.items()}
+    if address6 := table.pop(dhcp.HOST_ADDRESS6.name, None):
+        address = table.get(dhcp.HOST_ADDRESS.name)
+        table[dhcp.HOST_ADDRESS.name] = [address, address6] if address else address6
+    return table
+
+
 def to_toml_value(value: object) -> object:
     """Convert a setting's value to TOML-compatible types."""
     match value:
@@ -225,6 +235,8 @@ def to_toml_value(value: object) -> object:
             return _options(value) if all(isinstance(key, int) for key in value) else value
         case bytes():
             return value.hex(":")
+        case PrefixPool(prefix, length, only):
+            return {"prefix": str(prefix), "length": length} | ({"only": list(only)} if only else {})
     return str(value)
 
 

@@ -34,7 +34,7 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
                 client_networks = _networks_of(entries, subnet, address, networks)
                 problems += _routers_outside(settings, options, client_networks, (*entry.place, dhcp.OWN_OPTIONS.name))
     for entry in settings.all_of(dhcp.SUBNET):
-        if (subnet := entry.get(dhcp.SUBNET_NETWORK)) is not None:
+        if isinstance(subnet := entry.get(dhcp.SUBNET_NETWORK), IPv4Network):
             outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if router not in subnet]
             problems += [_problem(router, [subnet], (*entry.place, dhcp.SUBNET_ROUTERS.name)) for router in outside]
     return list({str(problem): problem for problem in reversed(problems)}.values())[::-1]
@@ -46,10 +46,10 @@ def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place)
 
 
 def _networks_of(
-    entries: Entries, subnet: IPv4Network | None, address: IPv4Address | None, networks: Sequence[IPv4Network]
+    entries: Entries, subnet: object, address: IPv4Address | None, networks: Sequence[IPv4Network]
 ) -> Sequence[IPv4Network]:
     """Return the networks to which a reservation, class or subnet can apply."""
-    if entries is dhcp.SUBNET and subnet is not None:
+    if isinstance(subnet, IPv4Network):
         return [subnet]
     if entries is dhcp.RESERVATION and address is not None:
         around = [network for network in networks if address in network]

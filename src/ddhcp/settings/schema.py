@@ -10,8 +10,9 @@ from ..core import Pool, PoolError
 from ..core import config as core
 from ..swarm import MAX_NAME_BYTES, MULTICAST_PORT, UNICAST_PORT
 from . import dhcp, failover, names
-from .addresses import NETWORK
+from .addresses import NETWORK, AddressRange
 from .durations import Seconds
+from .families import networks4, networks6
 from .hook_events import EVENT_NAMES
 from .listen_address import parse_listen
 from .peer_hosts import check_peer_host
@@ -78,10 +79,18 @@ SERVER_INTERFACE = Setting(
 )  # fmt: skip
 CLIENT_INTERFACES = Setting(
     "client-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), ("client0",),
-    "Interfaces on which to serve DHCP; each needs an IPv4 address. With an empty list the node talks to its peers "
-    "but serves no clients",
+    "Interfaces on which to serve DHCP; for DHCPv4, each needs an IPv4 address. With an empty list the node talks to "
+    "its peers but serves no clients",
     example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
     flag_help="serve DHCP on IFACE, which needs an IPv4 address; repeatable",
+)  # fmt: skip
+IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
+    "ipv6-only-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), (),
+    "Client interfaces that get DHCPv6 but no DHCPv4, even if they have an IPv4 address", reloadable=True,
+)  # fmt: skip
+ROUTE_PREFIXES = Setting(
+    "dhcp.route-prefixes", BOOLEAN, False,
+    "Keep a kernel route to each delegated prefix, on a server that is also the router. Needs CAP_NET_ADMIN",
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
@@ -391,7 +400,7 @@ TABLES = {
 }
 
 SETTINGS: tuple[Setting[object], ...] = (
-    SERVER_INTERFACE, CLIENT_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
+    SERVER_INTERFACE, CLIENT_INTERFACES, IPV6_ONLY_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
@@ -403,11 +412,31 @@ SETTINGS: tuple[Setting[object], ...] = (
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
-    *dhcp.SETTINGS,
+    *dhcp.SETTINGS, ROUTE_PREFIXES,
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.
 UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG)
+
+
+def ipv4_interfaces(settings: Settings) -> tuple[str, ...]:
+    """Return the client interfaces on which DHCPv4 is served while they have an IPv4 address."""
+    return tuple(name for name in settings[CLIENT_INTERFACES] if name not in settings[IPV6_ONLY_INTERFACES])
+
+
+def expects_ipv4(settings: Settings) -> bool:
+    """Return whether a client interface without an IPv4 address is a fault: not if only IPv6 is configured."""
+    has_ranges = any(isinstance(each, AddressRange) for each in settings[dhcp.RANGES])
+    return bool(settings[NETWORK_SETTING] or has_ranges or networks4(settings)) or not networks6(settings)
+
+
+def _check_ipv6_only(settings: Settings) -> list[Problem]:
+    clients = settings[CLIENT_INTERFACES]
+    return [
+        Problem(f"{name} is not a client interface; add it to client-interfaces too", IPV6_ONLY_INTERFACES.place)
+        for name in settings[IPV6_ONLY_INTERFACES]
+        if clients and name not in clients
+    ]
 
 
 def _check_timeouts(settings: Settings) -> list[Problem]:
@@ -486,5 +515,6 @@ def _check_peers(settings: Settings) -> list[Problem]:
 
 
 CHECKS: tuple[Check, ...] = (
-    _check_timeouts, _check_pool, _missing_prerequisites, _check_registry, _check_peers, policy_problems,
+    _check_timeouts, _check_pool, _missing_prerequisites, _check_registry, _check_peers, _check_ipv6_only,
+    policy_problems,
 )  # fmt: skip

@@ -10,6 +10,7 @@ from .value_types import did_you_mean
 
 # The equivalent keys of other DHCP servers.
 _FOREIGN_KEY_NAMES = {
+    "address6": "address",
     "broadcast-flag": "broadcast",
     "dhcp-range": "ranges",
     "filename": "boot-file",
@@ -26,11 +27,14 @@ _FOREIGN_KEY_NAMES = {
     "ip": "address",
     "ip-address": "address",
     "mac-address": "mac",
+    "pd-pools": "prefix-pools",
     "pool": "ranges",
     "pools": "ranges",
     "range": "ranges",
+    "range6": "ranges",
     "subnet": "network",
     "subnet4": "subnet",
+    "subnet6": "subnet",
     "valid-lifetime": "lease-time",
 }
 

@@ -1,0 +1,207 @@
+"""Value types for IPv6 addresses, prefixes, ranges and prefix pools, and for values of either family."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from ipaddress import IPv6Address, IPv6Network
+from typing import Generic, TypeVar
+
+from ..console.durations import whole_number
+from ..core.ipv6.prefix import BITS, Range6
+from .value_types import BadValue, Integer, OneOrMore, Text, ValueType, did_you_mean, excerpt
+
+Four = TypeVar("Four")
+Six = TypeVar("Six")
+
+MIN_LENGTH = 16  # of a subnet, a prefix pool or a reserved prefix; registries allocate longer ones
+MAX_POOL_CLASSES = 1024
+_MAX_TEXT = 128  # characters; a range of two unabbreviated addresses fits
+_BETWEEN = re.compile(r"\s*(?:-|–|—|,|\.\.|\sto\s|\s)\s*", re.ASCII)
+_GROUP = re.compile(r"[0-9a-fA-F]{1,4}", re.ASCII)
+# What no DHCPv6 server leases: first address, length, and what it is (RFC 4291 2.4).
+_SPECIAL = ((0xFE80 << 112, 10, "link-local"), (0xFF << 120, 8, "multicast"), (0, 8, "reserved by the IETF"))
+
+
+def is_ipv6(value: object) -> bool:
+    """Return whether a TOML value is meant as an IPv6 address, prefix or range, valid or not."""
+    return isinstance(value, str) and value.count(":") > 1 and not value.startswith(("hex:", "text:"))
+
+
+def read_ipv6(text: str) -> IPv6Address | None:
+    """Parse an IPv6 address in any notation of RFC 4291, also in brackets; return None if it is invalid."""
+    text = text.strip()
+    try:
+        return None if "%" in text else IPv6Address(text[1:-1] if text[:1] + text[-1:] == "[]" else text)
+    except ValueError:
+        return None
+
+
+def _require_leasable(first: int, shown: object) -> None:
+    for special, length, what in _SPECIAL:
+        if not (first ^ special) >> (BITS - length):
+            raise BadValue(f"{shown} is {what}; use a global prefix (2000::/3) or a unique local one (fd00::/8)")
+
+
+class _Text6:
+    """Base of the IPv6 types, which are all written as text. ``sample``: a valid value."""
+
+    what = sample = metavar = ""
+
+    def _text(self, value: object) -> str:
+        if not isinstance(value, str) or len(value) > _MAX_TEXT:
+            raise self._bad(value)
+        return value
+
+    def _bad(self, value: object) -> BadValue:
+        return BadValue(f"{excerpt(value)} is not {self.what}; write it as {self.sample}")
+
+    def describe(self) -> str:
+        return f'{self.what}, as "{self.sample}"'
+
+
+class _Address6(_Text6):
+    what, sample, metavar = "an IPv6 address", "2001:db8:1::17", "ADDRESS"
+
+    def read(self, value: object) -> IPv6Address:
+        text = self._text(value)
+        address = read_ipv6(re.split("[/%]", text)[0])
+        if address is None:
+            raise self._bad(text)
+        _require_leasable(int(address), address)
+        if read_ipv6(text) is None:
+            raise BadValue(f"{excerpt(text)} is not {self.what}; write {address} alone")
+        return address
+
+    parse = read
+
+
+class _Network6(_Text6):
+    what, sample, metavar = "an IPv6 prefix", "2001:db8:1::/64", "PREFIX/LEN"
+
+    def read(self, value: object) -> IPv6Network:
+        network = self._network(self._text(value))
+        _require_leasable(int(network.network_address), network)
+        if not MIN_LENGTH <= network.prefixlen < BITS:
+            raise BadValue(f"{network} has a length outside {MIN_LENGTH} to {BITS - 1}; most networks are a /64")
+        return network
+
+    parse = read
+
+    def _network(self, text: str) -> IPv6Network:
+        first, slash, rest = text.partition("/")
+        address, length = read_ipv6(first), whole_number(rest.strip())
+        if address is None:
+            raise self._bad(text)
+        if length is None or length > BITS:
+            lack = f"has no length from 0 to {BITS}" if slash else "is an address"
+            likely = IPv6Network((address, 64), strict=False)
+            raise BadValue(f"{excerpt(text)} {lack}; write a prefix with its length, as {likely}")
+        network = IPv6Network((address, length), strict=False)
+        if network.network_address != address:
+            raise BadValue(f"{address}/{length} has host bits set; write {network}")
+        return network
+
+
+class _Source6(_Network6):
+    """Setting type for an IPv6 prefix or a single address that messages come from, which may be link-local."""
+
+    what = "an IPv6 prefix or address"
+
+    def read(self, value: object) -> IPv6Network:
+        text = self._text(value)
+        address = read_ipv6(text)
+        return IPv6Network(address) if address is not None else self._network(text)
+
+    parse = read
+
+
+class _Range6(_Text6):
+    what, sample, metavar = "an IPv6 range", "2001:db8:1::100-2001:db8:1::1ff", "FIRST-LAST"
+
+    def read(self, value: object) -> Range6:
+        text = self._text(value).strip()
+        if "/" in text:
+            network = SOURCE6.read(text)
+            return Range6(int(network[0]), int(network[-1]))
+        ends = _BETWEEN.split(text)
+        if len(ends) != 2:
+            raise self._bad(text)
+        first = int(ADDRESS6.read(ends[0]))
+        last = first >> 16 << 16 | int(ends[1], 16) if _GROUP.fullmatch(ends[1]) else int(ADDRESS6.read(ends[1]))
+        if first > last:
+            raise BadValue(f"range {excerpt(text)} ends before it begins; write the lower address first")
+        return Range6(first, last)
+
+    parse = read
+
+
+@dataclass(frozen=True, slots=True)
+class PrefixPool:
+    """The prefixes of ``length`` bits in ``prefix``, for the classes in ``only`` or for all clients."""
+
+    prefix: IPv6Network
+    length: int
+    only: tuple[str, ...] = ()
+
+
+class _PrefixPool:
+    metavar = "POOL"
+    _SAMPLE = '{ prefix = "2001:db8:1000::/40", length = 56 }'
+    _KEYS = ("prefix", "length", "only")
+
+    def read(self, value: object) -> PrefixPool:
+        if not isinstance(value, dict):
+            raise BadValue(f"{excerpt(value)} is not a prefix pool; write it as {self._SAMPLE}")
+        for name in value:
+            if name not in self._KEYS:
+                hint = did_you_mean(name, self._KEYS) or "; a pool has prefix, length and only"
+                raise BadValue(f"unknown key{hint}", (name,))
+        if missing := [name for name in self._KEYS[:2] if name not in value]:
+            raise BadValue(f"lacks {' and '.join(missing)}; write it as {self._SAMPLE}")
+        given = {"only": [], **value}
+        if isinstance(given["length"], str):
+            given["length"] = value["length"].strip().removeprefix("/")
+
+        def field(name: str, kind: ValueType[Six]) -> Six:
+            try:
+                return kind.read(given[name])
+            except BadValue as error:
+                raise BadValue(str(error), (name,)) from None
+
+        prefix = field("prefix", NETWORK6)
+        length = field("length", Integer(prefix.prefixlen, BITS - 1))
+        return PrefixPool(prefix, length, field("only", OneOrMore(Text("a class name"), MAX_POOL_CLASSES)))
+
+    def parse(self, text: str) -> PrefixPool:
+        return self.read(text)
+
+    def describe(self) -> str:
+        return "a table of `prefix`, the `length` of the delegated prefixes, and optionally `only` (classes)"
+
+
+class EitherFamily(Generic[Four, Six]):
+    """Setting type for an IPv4 or IPv6 value."""
+
+    def __init__(self, four: ValueType[Four], six: ValueType[Six]) -> None:
+        self._four, self._six = four, six
+        self.metavar = four.metavar
+
+    def read(self, value: object) -> Four | Six:
+        """Validate a value from the configuration file and convert it to the setting's type."""
+        return self._six.read(value) if is_ipv6(value) else self._four.read(value)
+
+    def parse(self, text: str) -> Four | Six:
+        """Parse a command-line argument as the setting's value."""
+        return self.read(text)
+
+    def describe(self) -> str:
+        """Describe the setting's accepted values for the documentation."""
+        return self._four.describe().replace("IPv4", "IPv4 or IPv6")
+
+
+ADDRESS6 = _Address6()
+NETWORK6 = _Network6()
+SOURCE6 = _Source6()
+RANGE6 = _Range6()
+PREFIX_POOL = _PrefixPool()

@@ -1,0 +1,119 @@
+"""Validate the IPv6 subnets, ranges, prefix pools and reservations against each other."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from ipaddress import IPv6Network
+from typing import NamedTuple
+
+from ..core.ipv6.prefix import BITS, Prefix, Range6
+from ..core.ipv6.slot_plan import SlotPlan
+from ..core.ipv6.slots import slot_of
+from ..core.policy import Policy
+from . import dhcp
+from .setting import Entry, Problem, Settings
+
+Place = tuple[str | int, ...]
+
+
+class _Span(NamedTuple):
+    """Addresses that a key of the configuration claims."""
+
+    first: int
+    last: int
+    text: str
+    place: Place
+
+
+def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
+    """Find what overlaps, lies in no subnet, or cannot be kept in the lease table."""
+    plan = policy.slots or SlotPlan(policy)
+    in_ipv6 = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+    subnets, pools = [], []
+    for entry, subnet in zip(in_ipv6, policy.subnets6, strict=True):
+        subnets.append(_span(subnet.network, (*entry.place, dhcp.SUBNET_NETWORK.name)))
+        pools += [
+            _span(pool.prefix, (*entry.place, dhcp.PREFIX_POOLS.name, position))
+            for position, pool in enumerate(subnet.prefix_pools)
+        ]
+    if problems := list(_overlapping(subnets)):
+        return problems  # an address then has no single subnet
+    addresses, prefixes = [], []
+    for entry, host in zip(settings.all_of(dhcp.RESERVATION), policy.reservations, strict=True):
+        if host.address6 is not None:
+            addresses.append(_span(Prefix(host.address6), (*entry.place, dhcp.HOST_ADDRESS.name)))
+        if host.prefix6 is not None:
+            prefixes.append(_span(host.prefix6, (*entry.place, dhcp.HOST_PREFIX.name)))
+    of_classes = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
+    of_all = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
+    problems = [
+        *_overlapping(pools), *_overlapping(addresses), *_overlapping(prefixes), *_overlapping(of_classes),
+        *_outside_subnets([*addresses, *of_classes, *of_all], plan), *_on_links(pools, prefixes, subnets, plan),
+    ]  # fmt: skip
+    return problems or list(_sharing_slots([*addresses, *prefixes]))
+
+
+def _span(addresses: Prefix | Range6, place: Place) -> _Span:
+    return _Span(addresses.first, addresses.last, str(addresses), place)
+
+
+def _ranges_of(entry: Entry) -> list[_Span]:
+    place = (*entry.place, dhcp.CLASS_RANGES.name)
+    return [_span(each, place) for each in entry.get(dhcp.CLASS_RANGES) if isinstance(each, Range6)]
+
+
+def _owner(span: _Span) -> str:
+    return f"{span.place[0]}[{int(span.place[1]) + 1}]"
+
+
+def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
+    """Yield each span that overlaps another, after that other one."""
+    outer: _Span | None = None
+    for span in sorted(spans, key=lambda each: (each.first, -each.last)):
+        if outer is not None and span.first <= outer.last and span.place != outer.place:
+            yield outer, span
+        if outer is None or span.last > outer.last:
+            outer = span
+
+
+def _overlapping(spans: Iterable[_Span]) -> Iterator[Problem]:
+    """Report the later in the file of two overlapping spans."""
+    for pair in _overlaps(spans):
+        earlier, later = sorted(pair, key=lambda each: each.place)
+        clash = "is already used by" if earlier.text == later.text else f"overlaps {earlier.text} of"
+        yield Problem(f"{later.text} {clash} {_owner(earlier)}; change or remove one of them", later.place)
+
+
+def _outside_subnets(spans: Iterable[_Span], plan: SlotPlan) -> Iterator[Problem]:
+    for span in spans:
+        number = plan.subnet_at(span.first)
+        if number is None:
+            yield Problem(f"{span.text} is in no subnet; correct it or add a [[subnet]]", span.place)
+        elif span.last not in (network := plan.subnets[number].network):
+            yield Problem(f"{span.text} reaches beyond subnet {network}; end it inside", span.place)
+        elif span.last == network.first:
+            yield Problem(f"{span.text} is the anycast address of the routers in {network}; choose another", span.place)
+
+
+def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], plan: SlotPlan) -> Iterator[Problem]:
+    """Find delegated prefixes that would take addresses from a link. A pool may enclose subnets, which it skips."""
+    cure = "a delegated prefix is routed to its client, so choose one outside all subnets"
+    for pool in pools:
+        if (number := plan.subnet_at(pool.first)) is not None and pool.last in plan.subnets[number].network:
+            yield Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {cure}", pool.place)
+    for pair in _overlaps([*subnets, *prefixes]):
+        reserved, subnet = sorted(pair, key=lambda each: each.place)
+        if reserved.place[0] != subnet.place[0]:
+            yield Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
+    if not subnets:
+        yield from (Problem(f"{x.text} needs an IPv6 [[subnet]] for its client's link", x.place) for x in prefixes)
+
+
+def _sharing_slots(reserved: Iterable[_Span]) -> Iterator[Problem]:
+    taken: dict[int, _Span] = {}
+    for span in sorted(reserved, key=lambda each: each.place):
+        length = BITS - (span.last - span.first).bit_length()
+        other = taken.setdefault(slot_of(span.first, length), span)
+        if other is not span:
+            reason = f"{span.text} happens to need the same place in the lease table as {other.text} of {_owner(other)}"
+            yield Problem(f"{reason}; choose another {'address' if length == BITS else 'prefix'}", span.place)
