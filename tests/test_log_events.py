@@ -55,7 +55,7 @@ def calls_in(path: Path) -> Iterator[Call]:
         if not isinstance(node, ast.Call) or len(node.args) < 2:
             continue
         name = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
-        if name not in ("log", "write", "Log"):
+        if name not in ("log", "log_client", "write", "Log"):
             continue
         level, pattern = level_of(node.args[0]), pattern_of(node.args[1])
         is_level = level is not None or (isinstance(node.args[0], ast.Name) and node.args[0].id == "level")
@@ -82,7 +82,7 @@ def test_a_log_call_is_registered(call: Call) -> None:
 def test_names_are_words_with_hyphens_and_meanings_are_sentences() -> None:
     assert len(BY_NAME) == len(EVENTS), "each name once"
     for event in EVENTS:
-        assert re.fullmatch(r"[a-z]+(-[a-z]+)*", event.name)
+        assert re.fullmatch(r"[a-z]+6?(-[a-z]+)*", event.name)
         assert event.meaning.endswith(".")
         assert not event.action or event.action[-1] in ".?"
         assert all(re.fullmatch(r"[a-z_]+", name) for name in event.fields)

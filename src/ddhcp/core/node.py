@@ -32,6 +32,7 @@ from .inspection.invariants import check_invariants
 from .inspection.service import ServiceInspection
 from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
+from .ipv6.binding import Binding6, read_binding
 from .membership.failure_detection import BEACON
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
@@ -81,6 +82,9 @@ class Node:
             e.SwarmReceived: PeerDispatcher(components).receive,
             e.ClientLinkUp: self._on_client_link_up,
             e.ClientLinkDown: self._on_client_link_down,
+            e.ClientLink6Up: self._on_client_link6_up,
+            e.ClientLink6Down: self._on_client_link6_down,
+            e.Dhcp6Received: self._on_dhcp6,
             e.AddressProbed: components.conflicts.probed,
             e.SetOption: self._on_set_option,
             e.RemoveOption: self._on_remove_option,
@@ -167,6 +171,11 @@ class Node:
                 components.identity.restore(event.node)
         self._peers.older.is_upgraded = is_upgrade(event)
         components.restorer.restore(event, now)
+        if context.config.policy.subnets6:
+            dhcp6 = components.load_dhcp6()
+            dhcp6.links.note_allocated([row.address for row in event.leases if not row.allocator])
+            dhcp6.former_prefixes.review(now)
+            components.on_links_changed(now)
         for claim in event.claims:
             components.peer_claims.restore(claim, now)
         for peer in event.peers:
@@ -219,7 +228,7 @@ class Node:
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
         self._components.identity.on_link_down()
         self._context.has_carrier, self._context.link_up = False, self._context.has_partner
-        self._components.detector.set_links(self._components.policies.links, now)
+        self._components.detector.set_links(self._components.policies.all_links(), now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
         if not self._context.has_partner:  # to partners it is a partition, in which both keep serving
@@ -278,29 +287,38 @@ class Node:
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up(event.link)
-        self._advertise_links(now)
+        self._components.on_links_changed(now)
         self._components.ensure_supply(now)
 
     def _on_client_link_down(self, event: e.ClientLinkDown, now: float) -> None:
         self._components.served_links.down(event.name)
-        self._advertise_links(now)
+        self._components.on_links_changed(now)
 
-    def _advertise_links(self, now: float) -> None:
-        has_other_subnets = self._components.subnet_exchange.update(self._components.policies.subnets.served(), now)
-        self._components.detector.set_links(self._components.policies.links, now)
-        self._components.supervisor.review_all()
-        if self._components.load_balancer.update_served() or has_other_subnets:
-            self._components.discovery.advertise(now)
+    def _on_client_link6_up(self, event: e.ClientLink6Up, now: float) -> None:
+        self._components.load_dhcp6().links.links[event.link.name] = event.link
+        self._components.on_links_changed(now)
+        self._components.ensure_supply(now)
+
+    def _on_client_link6_down(self, event: e.ClientLink6Down, now: float) -> None:
+        self._components.load_dhcp6().links.links.pop(event.name, None)
+        self._components.on_links_changed(now)
+
+    def _on_dhcp6(self, event: e.Dhcp6Received, now: float) -> None:
+        components = self._components
+        if event.data.startswith(BEACON):
+            components.detector.on_beacon(event.data, now)
+        elif components.absences.admits_client(now):
+            components.load_dhcp6().receive(event, now)
 
     # --- operator commands ------------------------------------------------------------------------
 
     def _on_set_option(self, event: e.SetOption, now: float) -> None:
         self._components.served_links.set_option(event.code, event.value)
-        self._advertise_links(now)
+        self._components.on_links_changed(now)
 
     def _on_remove_option(self, event: e.RemoveOption, now: float) -> None:
         self._components.served_links.remove_option(event.code)
-        self._advertise_links(now)
+        self._components.on_links_changed(now)
 
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
         self._components.termination.release(event.address, now)
@@ -316,7 +334,9 @@ class Node:
         if config.policy != before.policy:
             self._server.configure()
             self._components.termination.configure()
-        self._advertise_links(now)
+        if config.policy.subnets6 or before.policy.subnets6:
+            self._components.load_dhcp6().former_prefixes.review(now)
+        self._components.on_links_changed(now)
         if self._leases.plan.digest != plan:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
@@ -395,6 +415,14 @@ class Node:
     def decisions(self) -> Decisions:
         """The recent request outcomes of each client. Callers must not modify them."""
         return self._components.decisions
+
+    def dhcp6_clients(self) -> list[tuple[bytes, Binding6, int]]:
+        """Return the recent IAs: the chaddr of each in ``decisions``, its client, and its option code."""
+        dhcp6 = self._components.dhcp6
+        recent = {} if dhcp6 is None else dhcp6.associations.recent
+        return [
+            (chaddr, read_binding(identity, location), identity[1]) for chaddr, (identity, location) in recent.items()
+        ]
 
     def leases(self) -> list[StoredLease]:
         """Return every binding of this node's address blocks, whatever its state."""

@@ -563,6 +563,11 @@ class Policy:
         reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
         return [*(subnet.network.span for subnet in self.subnets), *reserved]
 
+    def reserved_addresses(self) -> list[int]:
+        """Return the reserved IPv4 addresses and slots."""
+        found = [host.address for host in self.reservations if host.address is not None]
+        return found if self.slots is None else [*found, *self.slots.reserved]
+
     def slot_spans(self) -> tuple[Span, ...]:
         """Return the slots of all IPv6 ranges, prefix pools and reservations."""
         return () if self.slots is None else self.slots.spans

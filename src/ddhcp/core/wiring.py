@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from typing import TYPE_CHECKING
 
 from ..primitives.identifiers import BlockIndex
 from .authority.authority import Authority
@@ -94,7 +95,9 @@ from .state.internal_events import (
     AddressesFree,
     BlockSettled,
     ClientLocated,
+    Continuation,
     IdentitySettled,
+    LinksChanged,
     OtherServerChosen,
     PeerChanged,
     RecordsStored,
@@ -103,6 +106,9 @@ from .state.internal_events import (
     UnknownLeasesExpired,
 )
 from .state.timers import Schedule, Step
+
+if TYPE_CHECKING:
+    from .clients.dhcp6.server import Server6
 
 
 class Components(State):
@@ -219,11 +225,13 @@ class Components(State):
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)
 
         # clients: message handlers
-        discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved, wishes)
-        ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
+        discovers = self._discovers = DiscoverHandler(
+            self, lookup, exchanges, allocator, conflicts, offers, reserved, wishes
+        )
+        ack_nak = self._ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)
         requests = self.requests = RequestHandler(self, authority, eligibility, exchanges, moves, ack_nak, remote)
-        release_decline = ReleaseDeclineHandler(
+        release_decline = self._release_decline = ReleaseDeclineHandler(
             self, authority, termination, release_forwarding, policies, allocator, replies
         )
         queries = LeaseQueryHandler(self, authority, policies, replies)
@@ -232,13 +240,15 @@ class Components(State):
             self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies
         )
 
+        self.dhcp6: Server6 | None = None
+
         # All timed work, in the order in which it runs. A stopping node only completes its replication.
         context = self.context
         while_linked = Schedule(
             lambda: context.link_up, orphans, claimer, Step(ownership.own_granted), claims, sync, announcer,
             Step(ownership.refresh),
         )  # fmt: skip
-        while_running = Schedule(
+        while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
             balancer, discovery, self.subnet_exchange, self.usage,
             self.strangers,
@@ -250,17 +260,49 @@ class Components(State):
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels
         )
 
+    def load_dhcp6(self) -> Server6:
+        """Return the DHCPv6 server, which a node without IPv6 never loads."""
+        if self.dhcp6 is None:
+            from .clients.dhcp6.wiring import make_server
+
+            self.dhcp6 = make_server(
+                self, self.subnet_exchange, self.authority, self.address_space, self.load_balancer, self.admission,
+                self._discovers, self.requests, self._ack_nak, self._release_decline,
+            )  # fmt: skip
+            self._while_running.add(self.dhcp6)
+        return self.dhcp6
+
+    def on_links_changed(self, now: float) -> None:
+        """Apply changed client links, subnets or options, and tell the peers."""
+        if self.dhcp6 is not None:
+            self.dhcp6.refresh()
+            self.policies.stand_ins = self.dhcp6.links.stand_ins()
+        self._advertise_links(now)
+
+    def _advertise_links(self, now: float) -> None:
+        served = self.policies.subnets.served()
+        if self.dhcp6 is not None:
+            served |= self.dhcp6.links.served()
+        has_other_subnets = self.subnet_exchange.update(served, now)
+        self.detector.set_links(self.policies.all_links(), now)
+        self.supervisor.review_all()
+        if self.load_balancer.update_served() or has_other_subnets:
+            self.discovery.advertise(now)
+
     def join_swarm(self, now: float) -> None:
         """Count the server link as up: greet the peers, announce this node's blocks and listen for failures."""
         self.context.link_up, self.context.link_up_at = True, now
         self.discovery.discover_peers(now)
         self.ownership.link_up(now)
-        self.detector.set_links(self.policies.links, now)
+        self.detector.set_links(self.policies.all_links(), now)
 
     def ensure_supply(self, now: float) -> None:
         """Claim blocks for the directly attached clients if few addresses are free. Blocks count once reviewed."""
         self.claimer.ensure_supply(now)
         self.served_links.ensure_supply(now)
+        if self.dhcp6 is not None:
+            for scope in self.dhcp6.links.attached:
+                self.claimer.ensure_supply(now, scope)
 
     def settle(self, now: float) -> None:
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
@@ -285,6 +327,10 @@ class Components(State):
                     are_addresses_free = True
                 elif isinstance(event, RecordsStored):
                     self.ack_gate.on_stored(event, now)
+                elif isinstance(event, Continuation):
+                    event.step(now)
+                elif isinstance(event, LinksChanged):
+                    self._advertise_links(now)
                 elif isinstance(event, RenewalAnswered):
                     self.requests.owner_answered(event, now)
                 elif isinstance(event, ClientLocated):
@@ -328,3 +374,5 @@ class Components(State):
         self.supervisor.on_peer_changed(peer, now)
         if not peer.is_unreachable:
             self.roster.on_peer_started(now)
+            if self.dhcp6 is not None:
+                self.dhcp6.former_prefixes.review(now)

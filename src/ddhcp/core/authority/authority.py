@@ -248,8 +248,7 @@ class Authority(Component):
 
     def note_reservations(self, old: Policy, new: Policy, now: float) -> None:
         """Record when addresses were reserved, as peers that are cut off may still lease them."""
-        before = {host.address for host in old.reservations}
-        after = [host.address for host in new.reservations if host.address is not None]
+        before, after = set(old.reserved_addresses()), new.reserved_addresses()
         self._reserved_at = {
             x: self._reserved_at.get(x, now) for x in after if x not in before or x in self._reserved_at
         }

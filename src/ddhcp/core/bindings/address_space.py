@@ -21,6 +21,7 @@ class AddressSpace(Component):
         super().__init__(state)
         self._ownership = ownership
         self.held: dict[int, None] = {}
+        self._withheld: set[int] = set()
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
@@ -35,6 +36,17 @@ class AddressSpace(Component):
     def exclude(self, address: int) -> None:
         """Exclude the address of a server or router from allocation."""
         self._leases.reserve(address)
+
+    def withhold(self, slots: set[int]) -> None:
+        """Exclude these slots from allocation, in place of those of the previous call."""
+        freed = self._withheld - slots
+        for slot in freed:
+            self._leases.unreserve(slot)
+        self._withheld = {slot for slot in slots if slot in self._withheld or not self._leases.is_reserved(slot)}
+        for slot in self._withheld:
+            self._leases.reserve(slot)
+        if freed:
+            self._context.internal_events.append(AddressesFree())
 
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""

@@ -15,6 +15,7 @@ from ..authority.states import A_LEASE, A_MEMORY, A_WISH, NOTHING
 from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
 from ..policy import Probe, Reservation
+from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, is_taken, is_used_by
@@ -227,8 +228,8 @@ class Eligibility(Component):
         mode = self._context.config.policy.conflicts.probe
         if occasion is OFFER or (is_own and not is_stale) or is_reserved or may_be_leased:
             return None
-        if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING):
-            return None
+        if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
+            return None  # DHCPv6 clients detect duplicates themselves
         # After another client, the RELEASE or DECLINE may have been forged.
         is_suspect = holder is not None or leases.is_tainted(address) or (is_believed and occasion is REBOOTING)
         # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.

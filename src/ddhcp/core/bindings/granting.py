@@ -11,6 +11,7 @@ from ..authority.authority import Authority
 from ..effects import ProlongLease
 from ..errors import require
 from ..membership.address_usage import AddressUsage
+from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
 from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
@@ -101,6 +102,8 @@ class Granting(Component):
         lease.renewed_at = lease.granted_at = now
         hostname, fqdn = (b"", None) if request is None else (request.name, request.fqdn)
         fqdn_flags = fqdn.effective_flags if fqdn is not None else -1
+        if address >= FIRST_SLOT and not (relay_info or lease.relay_info):  # a forwarded request does not carry it
+            relay_info = leases.plan.leased_field(address)
         lease.describe(hostname or details[0], relay_info or details[1], fqdn_flags, term_s)
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if is_renewal and index not in self._table.ours:

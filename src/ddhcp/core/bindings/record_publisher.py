@@ -9,11 +9,11 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ..effects import RunHook, SaveLease
 from ..errors import require
-from ..formatting import mac_text
 from ..identity.peer import address_text
-from ..pool import dotted
+from ..pool import FIRST_SLOT
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
+from ..state.client_log import lease_fields
 from ..state.component import Component, State
 from ..state.lease import LEASED, SELF, Lease
 
@@ -90,10 +90,13 @@ class Publisher(Component):
         """Run the release hook for a running lease that this node granted or announces, and log ``how`` it ended."""
         is_ours = lease.granted_at > -math.inf or self._leases.is_own(self._context.pool.index_of(lease.address))
         if lease.state is LEASED and is_ours:
-            address, mac = dotted(lease.address), mac_text(lease.chaddr)
-            self._context.effects.append(RunHook(("release", address, mac)))
+            client = lease_fields(lease, self._leases.plan)
+            address, mac = str(client["address"]), str(client["mac"])
+            is_ipv4 = lease.address < FIRST_SLOT
+            call = ("release", address, mac) if is_ipv4 else ("release6", address, mac, str(client["duid"]))
+            self._context.effects.append(RunHook(call))
             if how:
-                self._context.log(logging.INFO, f"lease-{how}", address=address, mac=mac)
+                self._context.log_client(logging.INFO, f"lease-{how}", client)
 
     def report_location(self, lease: Lease, at: NodeIdentity, now: float) -> None:
         """Record which node serves a client (b"" for this one), and log if the client has roamed."""
@@ -103,7 +106,7 @@ class Publisher(Component):
         ):
             return
         peer = self._peers.get(at)
-        self._context.log(
-            logging.INFO, "client-moved", address=dotted(lease.address), mac=mac_text(lease.chaddr),
+        self._context.log_client(
+            logging.INFO, "client-moved", lease_fields(lease, self._leases.plan),
             to=address_text(at) if at else "here", **({"name": peer.name} if peer is not None and peer.name else {}),
         )  # fmt: skip

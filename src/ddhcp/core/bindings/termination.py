@@ -14,6 +14,7 @@ from ..authority.authority import Authority
 from ..formatting import mac_text
 from ..pool import dotted
 from ..state.blocks import TRANSIT_S
+from ..state.client_log import lease_fields
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import (
@@ -87,9 +88,10 @@ class Termination(Component):
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE:
             return
+        client = lease_fields(lease, self._leases.plan)
         if not self._decline_rate.allows(lease.chaddr, now) or self._is_quarantine_full():
             self._context.count("dhcp.drop.too-many-declines")
-            self._context.log(logging.WARNING, "too-many-declines", address=dotted(address), mac=mac_text(lease.chaddr))
+            self._context.log_client(logging.WARNING, "too-many-declines", client)
             self._leases.taint(address)
             self.release(address, now, is_relayed=is_relayed, how="")
             if self._leases.binding(address) is None:
@@ -99,10 +101,7 @@ class Termination(Component):
             return
         self._publisher.report_end(lease)
         self._quarantine(address, lease.identity, lease.chaddr, now, now)
-        self._context.log(
-            logging.WARNING, "address-declined", address=dotted(address), mac=mac_text(lease.chaddr),
-            seconds=self._conflicts.probation_s,
-        )  # fmt: skip
+        self._context.log_client(logging.WARNING, "address-declined", client, seconds=self._conflicts.probation_s)
 
     def quarantine_conflict(self, address: int, responder_mac: bytes, now: float) -> None:
         """Quarantine ``address``, which the device with ``responder_mac`` uses without a lease.

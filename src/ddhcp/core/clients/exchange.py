@@ -64,6 +64,34 @@ class Exchange(Applicant):
         return self.request.requested_address == address
 
 
+class Translation(Message):
+    """A request of a DHCPv6 client in the form of a DHCPv4 message. The pipeline answers it through these methods."""
+
+    def exchange(self) -> Exchange | None:
+        """Return the request with its policy after a wait, or None if it is outdated."""
+        raise NotImplementedError
+
+    def on_waiting(self) -> None:
+        """Note that no address is free."""
+        raise NotImplementedError
+
+    def on_offer(self, address: int, lease_s: int, now: float) -> None:
+        """Take the place of a DHCPOFFER."""
+        raise NotImplementedError
+
+    def on_ack(self, address: int, lease_s: int, now: float) -> None:
+        """Take the place of a DHCPACK."""
+        raise NotImplementedError
+
+    def on_nak(self, address: int, now: float) -> None:
+        """Take the place of a DHCPNAK."""
+        raise NotImplementedError
+
+    def log_fields(self, address: int) -> dict[str, object]:
+        """Describe the client, and the slot ``address`` unless that is 0."""
+        raise NotImplementedError
+
+
 class Exchanges(Component):
     """Resumes client requests that waited for a probe, a peer or a block, under the policy that applies by then."""
 
@@ -98,6 +126,8 @@ class Exchanges(Component):
 
     def refreshed(self, exchange: Exchange) -> Exchange | None:
         """Return a client request under the current policy, or None if its link or subnet is gone."""
+        if isinstance(exchange.request, Translation):
+            return exchange.request.exchange()
         link = self._policies.links.get(exchange.link)
         policy = self._policies.resolve(exchange.request, link, exchange.is_unicast) if link is not None else None
         if policy is None:
@@ -118,6 +148,8 @@ class Exchanges(Component):
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
         """Rebuild the context of a client message that waited for a peer; None if its link or subnet is gone."""
+        if isinstance(request, Translation):
+            return request.exchange()
         link = self._policies.links.get(link_name)
         policy = self._policies.resolve(request, link) if link is not None else None
         if policy is None:

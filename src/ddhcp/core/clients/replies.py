@@ -15,7 +15,7 @@ from ..policy import INFINITE_LEASE_S, Broadcast
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.limits import RateLimiter, remember
-from .exchange import Exchange
+from .exchange import Exchange, Translation
 from .subnets.client_policy import ClientPolicy
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
@@ -63,14 +63,20 @@ class ReplySender(Component):
 
     def offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
         """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
-        self._context.tally.offers += 1
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
+        if isinstance(exchange.request, Translation):
+            exchange.request.on_offer(address, lease_s, now)
+            return
+        self._context.tally.offers += 1
         self._lease(exchange, c.OFFER, address, lease_s, now)
 
     def ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
         """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
-        self._context.tally.acks += 1
         self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
+        if isinstance(exchange.request, Translation):
+            exchange.request.on_ack(address, lease_s, now)
+            return
+        self._context.tally.acks += 1
         self._lease(exchange, c.ACK, address, lease_s, now, is_rapid=is_rapid)
         renewal = exchange.renewal
         if renewal is None or renewal.find_answer(exchange.policy, address, lease_s) is None:
@@ -103,13 +109,16 @@ class ReplySender(Component):
             self.ignore(exchange.request, exchange.link, "nak-rate", now, address)
             return
         context = self._context
-        context.counters["dhcp.send_nak"] += 1
         self._decisions.note(exchange.chaddr, now, "REQUEST", "refused", reason, address)
         self._decisions.note_name(exchange.chaddr, exchange.request.name)
-        context.log(
-            logging.INFO, "lease-refused", mac=mac_text(exchange.chaddr), address=dotted_or_none(address),
-            reason=reason, link=exchange.link, **relayed(exchange.request),
+        context.log_client(
+            logging.INFO, "lease-refused", log_fields(exchange.request, address), reason=reason, link=exchange.link,
+            **relayed(exchange.request),
         )  # fmt: skip
+        if isinstance(exchange.request, Translation):
+            exchange.request.on_nak(address, now)
+            return
+        context.counters["dhcp.send_nak"] += 1
         payload = build_reply(
             exchange.request, c.NAK, server_identifier=server_id(exchange.request, exchange.policy),
             text=text or _NAK_TEXTS[reason],
@@ -120,10 +129,13 @@ class ReplySender(Component):
     def ignore(self, request: Message, link: str, reason: str, now: float, address: int = 0) -> None:
         """Drop a client message without a reply; count and log the reason."""
         context = self._context
-        context.count(f"dhcp.drop.{reason}")
+        context.count(f"dhcp6.drop.{reason}" if isinstance(request, Translation) else f"dhcp.drop.{reason}")
         message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
         self._decisions.note(request.chaddr, now, message, "ignored", reason, address)
         self._decisions.note_name(request.chaddr, request.name)
+        if isinstance(request, Translation):
+            context.log_client(logging.INFO, "client-ignored", request.log_fields(address), reason=reason, link=link)
+            return
         context.log(
             logging.INFO, "client-ignored", mac=mac_text(request.chaddr), message=message, reason=reason, link=link,
             address=dotted_or_none(address), **relayed(request),
@@ -191,22 +203,26 @@ def timers_s(policy: ClientPolicy | None, lease_s: int, jitter_s: float) -> tupl
     """Return T1 and T2 of a lease; both are 0 if they are omitted, and the client uses its defaults."""
     t1_s, t2_s = int(lease_s * 0.5 - jitter_s), int(lease_s * 0.875 - jitter_s)
     if policy is not None and (policy.t1_s or policy.t2_s):
-        t1_s, t2_s = _configured_timers(policy, lease_s, t1_s, t2_s)
+        is_shortened = lease_s < policy.lease_s
+        t1_s, t2_s = configured_timers(policy.t1_s, policy.t2_s, lease_s, t1_s, t2_s, is_shortened=is_shortened)
     elif lease_s == INFINITE_LEASE_S:
         return 0, 0
     return (t1_s, t2_s) if 0 < t1_s < t2_s < lease_s else (0, 0)
 
 
-def _configured_timers(policy: ClientPolicy, lease_s: int, t1_s: int, t2_s: int) -> tuple[int, int]:
-    """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5)."""
-    # In a shortened lease a later T1 or T2 would leave too little time for renewing.
-    is_shortened = lease_s < policy.lease_s
-    has_t2 = 0 < policy.t2_s < (t2_s if is_shortened else lease_s)
+def configured_timers(
+    set_t1_s: int, set_t2_s: int, lease_s: int, t1_s: int, t2_s: int, *, is_shortened: bool
+) -> tuple[int, int]:
+    """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5).
+
+    In a lease that ``is_shortened``, a later T1 or T2 would leave too little time for renewing.
+    """
+    has_t2 = 0 < set_t2_s < (t2_s if is_shortened else lease_s)
     if has_t2:
-        t2_s = policy.t2_s
+        t2_s = set_t2_s
         t1_s = t1_s if t1_s < t2_s else t2_s // 2
-    if 0 < policy.t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
-        t1_s = policy.t1_s
+    if 0 < set_t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
+        t1_s = set_t1_s
         t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
     return t1_s, t2_s
 
@@ -218,6 +234,13 @@ def _grant_notices(exchange: Exchange, address: int, lease_s: int) -> tuple[RunH
     if exchange.request.giaddr:
         fields.update(relayed(exchange.request))
     return RunHook(("lease", text, mac)), Log(logging.INFO, "lease-granted", fields)
+
+
+def log_fields(request: Message, address: int) -> dict[str, object]:
+    """Return the log fields for a client and an address, which may be 0."""
+    if isinstance(request, Translation):
+        return request.log_fields(address)
+    return {"mac": mac_text(request.chaddr), "address": dotted_or_none(address)}
 
 
 def relayed(request: Message) -> dict[str, object]:

@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from ..address_set import AddressSet, Span, merge_spans
-from .prefix import BITS, Prefix, Range6
+from .prefix import BITS, Range6
 from .slots import (
     PAGE_SIZE,
     SCATTERED,
     SCATTERED_FROM,
-    page_slot,
     scattered_address,
     scattered_page_slot,
     slot_of,
@@ -27,7 +26,6 @@ MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
 NO_SUBNET: Final = -1
 # RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
 _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))
-_TAG_KIND: Final = 255  # in place of a prefix length
 # Where slots coincide, the lower rank has them, and within a rank the shorter run.
 _RESERVED: Final = 0
 _OF_CLASS: Final = 1
@@ -75,11 +73,6 @@ class Run:
         return Run(first, last, self.pool, base, self.length, self.rank, self.is_scattered)
 
 
-def tag_of(network: Prefix) -> int:
-    """Return a slot number that names a subnet to peers."""
-    return page_slot(_TAG_KIND, network.first)
-
-
 class SlotPlan:
     """Maps slots to the pools, addresses and reservations of a policy.
 
@@ -120,6 +113,16 @@ class SlotPlan:
         """Return the run that contains a slot."""
         at = bisect_right(self._firsts, slot) - 1
         return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
+
+    def pool_at(self, slot: int) -> int:
+        """Return the pool of a slot; 0, which serves no client dynamically, if it is in none."""
+        run = self.run_at(slot)
+        return 0 if run is None else run.pool
+
+    def leased_at(self, slot: int) -> tuple[int, int]:
+        """Return the address and length that a slot stands for; the unspecified address if it is in no pool."""
+        run = self.run_at(slot)
+        return (0, BITS) if run is None else (run.address_at(slot), run.length)
 
     def slot_of(self, address: int, length: int) -> int | None:
         """Return the slot of an address or prefix, if the policy provides for it."""

@@ -12,7 +12,7 @@ from typing import Final
 
 from ...primitives.digests import blake2b
 from ..pool import FIRST_SLOT
-from .prefix import BITS
+from .prefix import BITS, Prefix
 
 PAGE_BITS: Final = 16
 PAGE_SIZE: Final = 1 << PAGE_BITS  # so many neighbouring addresses or prefixes have neighbouring slots
@@ -25,7 +25,9 @@ _MASK: Final = SCATTERED_FROM - 1
 _FACTOR: Final = 0x1E3779B97F4A7C15  # odd, and so invertible
 _INVERSE: Final = pow(_FACTOR, -1, SCATTERED_FROM)
 _HALF: Final = 31
-_SCATTERED_KIND: Final = 0  # in place of a prefix length
+# In place of a prefix length.
+_SCATTERED_KIND: Final = 0
+_TAG_KIND: Final = 255
 
 
 def _hash(kind: int, number: int) -> int:
@@ -77,3 +79,8 @@ def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]
         slot = page_slot(length, page) + begin % PAGE_SIZE
         found.append((slot, slot + end - begin, begin << shift))
     return found
+
+
+def tag_of(network: Prefix) -> int:
+    """Return a slot number that names a subnet to peers."""
+    return page_slot(_TAG_KIND, network.first)

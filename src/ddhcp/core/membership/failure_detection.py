@@ -14,15 +14,18 @@ from ...dhcp.constants import SERVER_PORT
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import ServedLink
 from ..compat.capabilities import joins_replica_sets
-from ..effects import SendDhcp
+from ..effects import SendDhcp, SendDhcp6
 from ..events import ClientLink
 from ..identity.peer import Peer
+from ..pool import FIRST_SLOT
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
 BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
+_DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
+_DHCP6_PORT: Final = 547
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that has been down this long is no longer reported
 
 
@@ -213,8 +216,12 @@ class FailureDetector(Component):
 
     def _send_beacon(self, peer: Peer) -> None:
         route = self._link_to(peer.partner_address)
-        if route is not None and not self._context.is_muted:
-            beacon = BEACON + self._context.address
+        if route is None or self._context.is_muted:
+            return
+        beacon = BEACON + self._context.address
+        if peer.partner_address >= FIRST_SLOT:  # the link has no IPv4
+            self._context.effects.append(SendDhcp6(route[0], beacon, _DHCP6_SERVERS, _DHCP6_PORT))
+        else:
             self._context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
 
     def watch(self, now: float) -> None:

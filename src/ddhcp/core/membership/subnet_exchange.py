@@ -18,6 +18,8 @@ from ..address_set import AddressSet
 from ..compat.capabilities import has_subnets
 from ..compat.older_versions import implied_subnets
 from ..identity.peer import Peer
+from ..ipv6.prefix import Prefix
+from ..ipv6.slots import tag_of
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
 from .subnet_list import SubnetList, default_lease_differences, differences, summarise
@@ -167,6 +169,13 @@ class SubnetExchange(Component):
         if theirs is None or not peer.partner_address:
             return peer.differences
         return (*peer.differences, *default_lease_differences(self._own, theirs))
+
+    def delegates_other_lengths(self, peer: Peer, network: Prefix) -> bool:
+        """Return whether both nodes delegate prefixes in an IPv6 subnet, but not of the same lengths."""
+        theirs, tag = self._lists.get(peer.subnets_digest), tag_of(network)
+        if theirs is None or tag not in theirs.ipv6 or tag not in self._own.ipv6:
+            return False
+        return theirs.ipv6[tag].size not in (0, self._own.ipv6[tag].size)
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next repeat requests for the peers' subnet lists, infinity if never."""

@@ -4,32 +4,40 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from ...primitives.digests import blake2b
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
-from ..address_set import AddressSet
+from ..address_set import AddressSet, Span, merge_spans
+from ..ipv6.slots import tag_of
 from ..policy import Network, Policy, finder
-from ..pool import dotted
+from ..pool import FIRST_SLOT, dotted
 from ..state.address_plan import AddressPlan
 
 MAX_DIFFERENCES: Final = 4  # reported for one peer
 
 
 class SubnetList:
-    """One node's subnets. ``pool``: the blocks that they touch. ``served``: the addresses of those with clients."""
+    """One node's subnets. ``pool``: the blocks that they touch. ``served``: the addresses of those with clients.
+
+    ``ipv6``: the entries of its IPv6 subnets, by tag. ``names``: their networks, in a node's own list.
+    """
 
     def __init__(self, entries: list[SubnetEntry], block_size: int) -> None:
         self.entries = entries
+        self.ipv6 = {entry.prefix: entry for entry in entries if entry.prefix >= FIRST_SLOT and entry.is_configured}
+        self.names: dict[int, str] = {}
         self.digest = blake2b(b"".join(map(pack_subnet, entries)), digest_size=PLAN_SIZE).digest()
         # Unlike the digest, this stays the same when links come and go.
         self.settings = zlib.crc32(
             repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
         )
-        spans, mask = [(entry, _network(entry).span) for entry in entries], block_size - 1
+        spans, mask = [(x, _span(x)) for x in entries if x.prefix < FIRST_SLOT or not x.is_configured], block_size - 1
         self.pool = AddressSet([(first & ~mask, last | mask) for _, (first, last) in spans])
-        idle = AddressSet([span for entry, span in spans if not entry.is_served and not entry.is_prefix])
+        idle = AddressSet(
+            [span for entry, span in spans if not (entry.is_served or entry.is_prefix or entry.prefix >= FIRST_SLOT)]
+        )
         self.served = AddressSet([gap for x, (first, last) in spans if x.is_served for gap in idle.gaps(first, last)])
 
 
@@ -60,14 +68,52 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
         if host.address not in plan.network_of(at):
             beside.append(SubnetEntry(host.address, 32, at in served))
     ordered = sorted([*entries.values(), *beside], key=lambda entry: (entry.prefix, entry.prefix_len))
-    return SubnetList(ordered, plan.pool.block_size)
+    found = SubnetList([*ordered, *_ipv6_entries(plan, served, lease_time_s)], plan.pool.block_size)
+    found.names = {tag_of(subnet.network): str(subnet.network) for subnet in policy.subnets6}
+    return found
+
+
+def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) -> list[SubnetEntry]:
+    """List each IPv6 subnet under its tag, with a checksum of its delegated lengths as ``size``; then the slots."""
+    slots, mask = plan.slots, plan.pool.block_size - 1
+    if slots is None:
+        return []
+    entries = []
+    for subnet, pools in zip(slots.subnets, slots.pools_of, strict=True):
+        entry = SubnetEntry(tag_of(subnet.network), 32, plan.ipv4_scopes + pools[0] in served, is_configured=True)
+        prefixes = sorted((str(each.prefix), each.length) for each in subnet.prefix_pools)
+        entry.ranges = zlib.crc32(repr((sorted(map(str, subnet.ranges)), subnet.is_dynamic, prefixes)).encode())
+        entry.size = zlib.crc32(bytes(sorted({length for _, length in prefixes}))) if prefixes else 0
+        entry.lease_time_s = subnet.profile.lease_time_s or lease_time_s
+        entries.append(entry)
+    for slot, host in slots.reserved.items():
+        if not host.is_shared:  # a prefix outside the pools counts for the first subnet
+            entry = entries[max(0, slots.pools[slots.pool_at(slot)].subnet)]
+            entry.reservations ^= zlib.crc32(host.fingerprint(), slot)
+    for is_served in (True, False):
+        runs = [run for run in slots.runs if (plan.ipv4_scopes + run.pool in served) == is_served]
+        spans = merge_spans([(run.first & ~mask, run.last | mask) for run in runs])
+        entries += [SubnetEntry(first, 32, is_served, first=first, last=last) for first, last in spans]
+    return entries
 
 
 def differences(ours: SubnetList, theirs: SubnetList) -> tuple[str, ...]:
     """Describe how two nodes disagree about addresses that both have."""
     if ours.digest == theirs.digest:
         return ()
-    return tuple(islice(_differences(ours.entries, theirs.entries), MAX_DIFFERENCES))
+    ipv4 = [[entry for entry in each.entries if entry.prefix < FIRST_SLOT] for each in (ours, theirs)]
+    return tuple(islice(chain(_differences(ipv4[0], ipv4[1]), _ipv6_differences(ours, theirs)), MAX_DIFFERENCES))
+
+
+def _ipv6_differences(ours: SubnetList, theirs: SubnetList) -> Iterator[str]:
+    for tag, own in ours.ipv6.items():
+        other, name = theirs.ipv6.get(tag, own), ours.names[tag]
+        if own.ranges != other.ranges:
+            yield f"{name} has other ranges or prefix pools"
+        if own.reservations != other.reservations:
+            yield f"{name} has other reservations"
+        if own.lease_time_s != other.lease_time_s:
+            yield f"{name} has another lease-time ({own.lease_time_s} s here, {other.lease_time_s} s there)"
 
 
 def _differences(ours: list[SubnetEntry], theirs: list[SubnetEntry]) -> Iterator[str]:
@@ -118,6 +164,10 @@ def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) 
 
 def _network(entry: SubnetEntry) -> Network:
     return Network(entry.prefix, entry.prefix_len)
+
+
+def _span(entry: SubnetEntry) -> Span:
+    return (entry.first, entry.last) if entry.prefix >= FIRST_SLOT else _network(entry).span
 
 
 def _ranges(entry: SubnetEntry) -> str:

@@ -11,6 +11,7 @@ from ...dhcp.constants import OPT_ROUTER
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..address_set import AddressSet, Span
 from ..compat.older_versions import plan_digest
+from ..ipv6.binding import leased_field
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import FIRST_SLOT, Pool
 
@@ -206,6 +207,8 @@ class AddressPlan:
         """Return the addresses that only one of the two address plans reserves; None if they differ in more."""
         if self.scopes != before.scopes or self._segments != before._segments or self.prefix != before.prefix:
             return None
+        if self._dynamic_spans != before._dynamic_spans:
+            return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
     def scope_at(self, address: int) -> ScopeNumber | None:
@@ -286,6 +289,11 @@ class AddressPlan:
         if address in self._reserved or address in self._infrastructure or self._is_edge(address):
             return False
         return address in self._dynamic
+
+    def leased_field(self, slot: int) -> bytes:
+        """Return the part of a lease record that names the address or prefix of a slot; b"" if it is in no pool."""
+        run = None if self.slots is None else self.slots.run_at(slot)
+        return b"" if run is None else leased_field(run.address_at(slot), run.length)
 
     def is_in_ranges(self, address: int) -> bool:
         """Return whether ``address`` is in a dynamic range."""

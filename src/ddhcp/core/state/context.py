@@ -241,6 +241,10 @@ class Context:
         """Emit one log line."""
         self.effects.append(Log(level, event, fields))
 
+    def log_client(self, level: int, event: str, client: dict[str, object], **fields: object) -> None:
+        """Emit a log line about a client. DHCPv6 has events of its own, since readers of the others expect IPv4."""
+        self.effects.append(Log(level, f"dhcp6-{event}" if "duid" in client else event, client | fields))
+
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
         """Multicast a message to peers, counted under ``kind``. ``for_ddhcp``: use the group without classic nodes."""
         if (self.link_up and not self.has_carrier) or self.is_muted:

@@ -5,6 +5,7 @@ Components append them to ``Context.internal_events``; the node dispatches them 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from ...dhcp import Message
@@ -93,3 +94,15 @@ class OtherServerChosen:
 @dataclass(slots=True)
 class IdentitySettled:
     """The server link is up, and this node may speak under its identity, which may be a new one."""
+
+
+@dataclass(slots=True)
+class LinksChanged:
+    """The subnets in which this node has clients have changed."""
+
+
+@dataclass(slots=True)
+class Continuation:
+    """Work that must not run inside the call that caused it. ``step`` is called with the time."""
+
+    step: Callable[[float], None]

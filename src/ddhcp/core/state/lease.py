@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ..ipv6.binding import IA_IDENTITY
 from ..records import StoredLease
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
@@ -127,7 +128,7 @@ _MAX_IDENTITY: Final = 256
 
 def has_client_id(identity: bytes) -> bool:
     """Return whether a client sent an identifier, even one that only repeats its hardware address."""
-    return identity[:1] in (b"\0", b"\4")
+    return identity[:1] in (b"\0", b"\4", IA_IDENTITY)
 
 
 def canonical_identity(identity: bytes) -> bytes:

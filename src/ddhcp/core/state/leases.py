@@ -10,6 +10,8 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
+from ..ipv6.binding import read_binding
+from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -258,6 +260,11 @@ class LeaseTable(FreeAddresses):
         reservation = self.plan.reservation(lease.address)
         if reservation is None or lease.state not in ASSIGNED:
             return False
+        if lease.address >= FIRST_SLOT:
+            held = read_binding(lease.identity, lease.relay_info)
+            return (
+                lease.chaddr == chaddr or held.duid in reservation.duids or held.mac in reservation.hardware_addresses
+            )
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
     def is_unbound(self, address: int) -> bool:

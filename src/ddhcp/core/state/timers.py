@@ -82,6 +82,10 @@ class Schedule(Timed):
         self._is_enabled = is_enabled
         self._entries = list(entries)
 
+    def add(self, entry: Timed) -> None:
+        """Register work that runs after the present entries."""
+        self._entries.append(entry)
+
     def deadline(self) -> float:
         """Return the earliest deadline of the entries."""
         at = math.inf

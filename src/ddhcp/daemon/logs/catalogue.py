@@ -29,6 +29,10 @@ ERROR = "error message"
 ADVICE = "suggested remedy"
 _RELAYED = {"link": LINK, "relay": "relay agent (giaddr), if any", "relay_info": "option 82, in hexadecimal"}
 _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
+_CLIENT6 = {
+    "address": "client's IPv6 address or delegated prefix", "duid": "client's DUID", "iaid": "IAID of the binding",
+    "mac": "client's MAC address, if known",
+}  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +54,39 @@ def _event(name: str, level: int | tuple[int, ...], meaning: str, action: str = 
 
 
 EVENTS: tuple[LogEvent, ...] = (
+    # --- DHCPv6 clients
+    _event(
+        "dhcp6-lease-granted", _I, "A DHCPv6 lease was granted or renewed.", **_CLIENT6, link=LINK,
+        seconds="valid lifetime",
+    ),
+    _event(
+        "dhcp6-lease-refused", _I, "A DHCPv6 client may not have what it asked for, and gets another if possible.",
+        **_CLIENT6, link=LINK, reason="such as `in-use` or `outside-ranges`",
+    ),
+    _event("dhcp6-lease-released", _I, "A DHCPv6 lease was released, or replaced by another.", **_CLIENT6),
+    _event("dhcp6-lease-expired", _I, "A DHCPv6 lease expired.", **_CLIENT6),
+    _event(
+        "dhcp6-client-moved", _I, "As `client-moved`, for DHCPv6.", **_CLIENT6, to="node's address, or `here`",
+        name=NAME,
+    ),
+    _event(
+        "dhcp6-client-ignored", _I, "A DHCPv6 message was not answered.", **_CLIENT6, link=LINK,
+        relay="relay agent's link-address, if any", message="DHCPv6 message type", reason="such as `no-subnet`",
+    ),
+    _event("dhcp6-client-waiting", _I, "No address or prefix is free for a DHCPv6 client.", **_CLIENT6, link=LINK),
+    _event(
+        "dhcp6-address-declined", _W, "A DHCPv6 client found its address in use.",
+        "Find the device with that address, and reserve it or take it out of the range.", **_CLIENT6, seconds=PROBATION,
+    ),
+    _event("dhcp6-too-many-declines", _W, "As `too-many-declines`, for DHCPv6.", **_CLIENT6),
+    _event(
+        "dhcp6-reservation-unavailable", _W, "As `reservation-unavailable`, for DHCPv6.", **_CLIENT6,
+        reason="such as `in-use`",
+    ),
+    _event(
+        "dhcp6-datagram-dropped", _D, "A datagram on port 547 was no valid request.", reason="what was wrong",
+        source="sender's address", link=LINK, bytes="size",
+    ),
     # --- clients
     _event(
         "lease-granted", _I, "A lease was granted or renewed (DHCPACK).", **_CLIENT, seconds="lease time"

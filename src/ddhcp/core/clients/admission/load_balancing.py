@@ -22,7 +22,7 @@ from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
 from ...identity.peer import Peer
-from ...pool import dotted
+from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
 from ...state.internal_events import OtherServerChosen
 from ..exchange import Exchange
@@ -89,20 +89,23 @@ class LoadBalancer(Component):
         """Update the client links advertised in HELLO messages. Returns whether they changed."""
         before = self._context.served
         self._context.served = tuple(
-            ServedLink(link.address, link.prefix_len, self._digest(link)) for link in self._policies.links.values()
+            ServedLink(link.address, link.prefix_len, self._digest(link))
+            for link in self._policies.all_links().values()
         )
         return self._context.served != before
 
     def _digest(self, link: ClientLink) -> bytes:
         """Hash the lease time and options of a link, without the server identifier."""
+        if link.name not in self._policies.links:
+            return bytes(_DIGEST_SIZE)
         options = {code: value for code, value in self._policies.options(link).items() if code != c.OPT_SERVER_ID}
         compared = repr((sorted(options.items()), self._context.lease_time_s)).encode()
         return blake2b(compared, digest_size=_DIGEST_SIZE).digest()
 
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
         """Record a peer's client links, and exclude its addresses from allocation."""
-        own = {link.address for link in self._policies.links.values()}
-        addresses = frozenset(each.address for each in served) - own  # mesh nodes share one address
+        own = {link.address for link in self._policies.links.values()}  # mesh nodes share one address
+        addresses = frozenset(each.address for each in served if each.address < FIRST_SLOT) - own
         known = self._known.get(peer.address)
         if known is None or known.peer is not peer or known.addresses != addresses:
             self._known.pop(peer.address, None)
@@ -157,7 +160,7 @@ class LoadBalancer(Component):
     def _first(self, exchange: Exchange, now: float) -> _Misses | None:
         """Return the misses of the preferred server for a client on a link; None if that is this node."""
         servers = [server.peer for server in self._known.values() if exchange.link in server.links]
-        for peer in self._preferred(servers, exchange, now):
+        for peer in self._preferred(servers, exchange.device, now):
             misses = self._known[peer.address].misses
             misses.forget_before(peer.heard_at)
             if misses.count < MAX_MISSED:
@@ -168,7 +171,7 @@ class LoadBalancer(Component):
         """Return the misses of the preferred partner for a relayed client; None if that is this node."""
         subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
         partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
-        for peer in self._preferred(partners, exchange, now):
+        for peer in self._preferred(partners, exchange.device, now):
             misses = self._relay_path(exchange.request.giaddr, peer)
             misses.forget_before(peer.restarted_at)  # a heartbeat does not show that the relay reaches it
             if misses.count < MAX_MISSED:
@@ -186,13 +189,17 @@ class LoadBalancer(Component):
             misses = self._relay_paths[giaddr, peer.address] = _Misses()
         return misses
 
-    def _preferred(self, servers: list[Peer], exchange: Exchange, now: float) -> list[Peer]:
+    def is_preferred(self, device: bytes, address: int, now: float) -> bool:
+        """Return whether no running partner that serves the subnet of ``address`` outranks this node for a client."""
+        return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
+
+    def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
         """Return the running servers that outrank this node for a client by rendezvous hashing, highest first."""
-        own, heartbeat_s = _rank(self._context.node_id, exchange), self._context.config.heartbeat_s
+        own, heartbeat_s = _rank(self._context.node_id, device), self._context.config.heartbeat_s
         # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
         running = [peer for peer in servers if not peer.has_left and not peer.is_silent_everywhere(heartbeat_s, now)]
-        higher = [peer for peer in running if _rank(peer.node_id, exchange) > own]
-        return sorted(higher, key=lambda peer: _rank(peer.node_id, exchange), reverse=True)
+        higher = [peer for peer in running if _rank(peer.node_id, device) > own]
+        return sorted(higher, key=lambda peer: _rank(peer.node_id, device), reverse=True)
 
     def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
@@ -232,5 +239,5 @@ def _is_on(address: int, link: ClientLink) -> bool:
     return address >> (32 - link.prefix_len) == link.address >> (32 - link.prefix_len)
 
 
-def _rank(node_id: bytes, exchange: Exchange) -> tuple[int, bytes]:
-    return zlib.crc32(node_id + exchange.device), node_id
+def _rank(node_id: bytes, device: bytes) -> tuple[int, bytes]:
+    return zlib.crc32(node_id + device), node_id

@@ -6,14 +6,13 @@ import logging
 
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
-from ...formatting import mac_text
 from ...ownership.block_claiming import BlockClaimer
-from ...pool import dotted
 from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import SELF
 from ..exchange import Exchange
+from ..replies import log_fields
 from .offers import Offers
 
 
@@ -64,10 +63,5 @@ class ReservedOffers(Component):
     def log_unavailable(self, exchange: Exchange, address: int, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
         self._context.count("dhcp.reservations_unavailable")
-        self._context.log(
-            logging.WARNING,
-            "reservation-unavailable",
-            mac=mac_text(exchange.chaddr),
-            address=dotted(address),
-            reason=reason,
-        )
+        client = log_fields(exchange.request, address)
+        self._context.log_client(logging.WARNING, "reservation-unavailable", client, reason=reason)

@@ -14,7 +14,7 @@ from ...formatting import mac_text
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
-from ..exchange import Exchange, Exchanges
+from ..exchange import Exchange, Exchanges, Translation
 from ..replies import ReplySender, relayed
 
 WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
@@ -76,15 +76,24 @@ class WaitQueue(Component):
             return False
         else:
             self._demand.change(scope, 1)
-            self._context.log(
-                logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
-                link=exchange.link, **relayed(exchange.request),
-            )  # fmt: skip
+            self._log_waiting(exchange)
+        if isinstance(exchange.request, Translation):
+            exchange.request.on_waiting()
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
         self._decisions.note_name(exchange.chaddr, exchange.request.name)
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
+
+    def _log_waiting(self, exchange: Exchange) -> None:
+        request = exchange.request
+        if isinstance(request, Translation):
+            self._context.log_client(logging.INFO, "client-waiting", request.log_fields(0), link=exchange.link)
+            return
+        self._context.log(
+            logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
+            link=exchange.link, **relayed(request),
+        )  # fmt: skip
 
     def remove(self, exchange: Exchange) -> None:
         """Remove a client from the queue for free addresses, because it was served or has timed out."""

@@ -67,7 +67,8 @@ class ArpProbes(Component):
 
     def can_ping_scope(self, scope: ScopeNumber) -> bool:
         """Return whether a scope is behind a relay, and its addresses can be probed by ICMP echo now."""
-        return self._is_enabled and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
+        is_ipv4 = scope < self._leases.plan.ipv4_scopes
+        return self._is_enabled and is_ipv4 and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
 
     def can_probe_client(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach a client's link. They do also if a relay agent is on the server's own."""

@@ -33,9 +33,14 @@ class AckNakDecider(Component):
     def is_selected(self, exchange: Exchange, now: float) -> bool:
         """Return whether a client in the SELECTING state chose this server, and withdraw the offer if it did not."""
         is_selected = self._admission.admit_selection(exchange, now)
-        if not is_selected and not self._is_lent(exchange):
-            self._committer.withdraw_offer(exchange)
+        if not is_selected:
+            self.withdraw_offer(exchange)
         return is_selected
+
+    def withdraw_offer(self, exchange: Exchange) -> None:
+        """Free the address that was offered to a client which has chosen another server."""
+        if not self._is_lent(exchange):
+            self._committer.withdraw_offer(exchange)
 
     def _is_lent(self, exchange: Exchange) -> bool:
         """Return whether a partner offered the address that this node holds for the client, and will ask for it."""

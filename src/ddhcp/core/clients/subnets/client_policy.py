@@ -83,6 +83,7 @@ class PolicyResolver(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.links: dict[str, ClientLink] = {}
+        self.stand_ins: dict[str, ClientLink] = {}  # for the links that serve DHCPv6
         self.node_options: dict[int, bytes] = dict(self._context.config.options)
         self.subnets = SubnetSelector(state)
         self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
@@ -142,6 +143,10 @@ class PolicyResolver(Component):
                 )
 
     # --- queries ----------------------------------------------------------------------------------
+
+    def all_links(self) -> dict[str, ClientLink]:
+        """Return the client links by which peers recognise a failover partner; by IPv4 where a link has it."""
+        return self.links | {name: link for name, link in self.stand_ins.items() if name not in self.links}
 
     def names_other_server(self, request: Message, policy: ClientPolicy) -> bool:
         """Return whether option 54 names another server, allowing for a relay's override (RFC 5107)."""
@@ -288,12 +293,12 @@ class PolicyResolver(Component):
         if reservation is not None and reservation.hostname:
             options[c.OPT_HOSTNAME] = reservation.hostname
             forced.add(c.OPT_HOSTNAME)
-        v6only_wait_s = _most_specific(layers, "v6only_wait_s", None)
+        v6only_wait_s = most_specific(layers, "v6only_wait_s", None)
         if v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
         options = {code: value for code, value in options.items() if value}  # an empty value removes an option
         options = _with_nul(options, _BOOT_STRINGS)
-        lease_s = _most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
+        lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
         boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
@@ -308,9 +313,9 @@ class PolicyResolver(Component):
             options=OptionSet(options, sorted(forced)),
             options_with_nul=OptionSet(_with_nul(options, _STRINGS), sorted(forced)),
             lease_s=lease_s,
-            min_s=min(lease_s, _most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
-            max_s=max(lease_s, _most_specific(layers, "max_lease_s", None) or 0),
-            next_server=_most_specific(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
+            min_s=min(lease_s, most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
+            max_s=max(lease_s, most_specific(layers, "max_lease_s", None) or 0),
+            next_server=most_specific(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
             boot_file=boot_file,
             server_name=server_name,
             broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
@@ -318,9 +323,9 @@ class PolicyResolver(Component):
             domain=options.get(c.OPT_DOMAIN_NAME, b"").decode("ascii", "replace"),
             reservation=reservation,
             reserved=reserved if reserved is not None and self._is_in_subnet_of(reserved, scope) else None,
-            denied=_denial(reservation, classes),
-            t1_s=_most_specific(layers, "renewal_time_s", None) or 0,
-            t2_s=_most_specific(layers, "rebinding_time_s", None) or 0,
+            denied=denial(reservation, classes),
+            t1_s=most_specific(layers, "renewal_time_s", None) or 0,
+            t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
         )
 
 
@@ -329,7 +334,7 @@ def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
     return {code: option.value for code, option in options.items() if option.value}
 
 
-def _most_specific(layers: list[Profile], name: str, default: int | None) -> int | None:
+def most_specific(layers: list[Profile], name: str, default: int | None) -> int | None:
     """Return a setting from the most specific level (reservation, class, subnet, global) that defines it."""
     for layer in reversed(layers):
         value: int | None = getattr(layer, name)
@@ -343,7 +348,8 @@ def _boot(layers: list[Profile], name: str) -> bytes:
     return next((value for value in values if value is not None), b"")
 
 
-def _denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) -> str:
+def denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) -> str:
+    """Return why a client with this reservation and these classes is not served, "" if it is."""
     if reservation is not None:
         return "denied-host" if reservation.deny else ""  # a reservation overrides the classes
     return "denied-class" if any(each.deny for each in classes) else ""

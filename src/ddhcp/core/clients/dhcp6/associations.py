@@ -1,0 +1,313 @@
+"""Run each IA of a DHCPv6 message through the DHCPv4 pipeline, and translate the outcome (RFC 8415 18.3).
+
+An offer is a DISCOVER; a Request, Renew or Rebind is a REQUEST of a client that selects, renews or rebinds. Where
+DHCPv4 sends a NAK and the client starts over, the old address gets a lifetime of 0 and a new one comes with it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import OrderedDict
+from functools import partial
+from typing import Final
+
+from ....dhcp import constants as c4
+from ....dhcp6 import Ia, IaLease
+from ....dhcp6 import constants as c
+from ...authority.authority import Authority
+from ...ipv6.binding import leased_field
+from ...ipv6.prefix import BITS, lease_text
+from ...ipv6.slot_plan import SlotPlan
+from ...ipv6.slots import slot_of
+from ...state.client_log import client_fields6
+from ...state.component import Component, State
+from ...state.decision_log import MAX_CLIENTS
+from ...state.internal_events import Continuation
+from ...state.lease import ASSIGNED, HELD, LEASED
+from ...state.limits import remember
+from ..admission.gate import Admission
+from ..exchange import Exchange, Translation
+from ..handlers.ack_nak import AckNakDecider
+from ..handlers.discover import DiscoverHandler
+from ..handlers.release_decline import ReleaseDeclineHandler
+from ..handlers.request import RequestHandler
+from ..subnets.client_policy import ClientPolicy
+from .client_policy import THIS_SERVER, Policies6
+from .pool_choice import PoolChoice
+from .transaction import Association, Transaction
+from .transactions import Transactions, unavailable
+
+MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
+_SELECTED: Final = THIS_SERVER.to_bytes(4, "big")
+_ENCODED_NAME: Final = 4  # flag E of option 81
+
+
+class IaRequest(Translation):
+    """The DHCPv4 message that stands for one step of an IA. It passes the pipeline's answers to ``Associations``."""
+
+    def __init__(
+        self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, kind: int
+    ) -> None:
+        super().__init__(xid=transaction.request.xid, chaddr=association.chaddr)
+        self.options[c4.OPT_MESSAGE_TYPE] = bytes((kind,))
+        self._owner = owner
+        self._transaction = transaction
+        self._association = association
+        self._policy = policy
+        self.record = b""  # what a grant stores as ``relay_info``
+
+    def exchange(self) -> Exchange | None:
+        transaction = self._transaction
+        if not self._owner.transactions.is_current(transaction):
+            return None
+        return self.new_exchange()
+
+    def new_exchange(self) -> Exchange:
+        """Return the message as the pipeline takes it."""
+        is_renew = self._transaction.request.kind == c.RENEW  # like a unicast, it is meant for this server
+        return Exchange(self, self._policy, self._association.identity, 0, is_renew, self.record)
+
+    def _is_awaited(self) -> bool:
+        return not self._association.is_done and self._owner.transactions.is_current(self._transaction)
+
+    def on_waiting(self) -> None:
+        self._association.is_waiting = True
+
+    def on_offer(self, address: int, lease_s: int, now: float) -> None:
+        if self._is_awaited():
+            self._owner.on_offer(self._transaction, self._association, address, lease_s, now)
+
+    def on_ack(self, address: int, lease_s: int, now: float) -> None:
+        if self._is_awaited():
+            self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
+
+    def on_nak(self, address: int, now: float) -> None:
+        if self._is_awaited():
+            self._owner.on_nak(self._transaction, self._association)
+
+    def log_fields(self, address: int) -> dict[str, object]:
+        transaction, association = self._transaction, self._association
+        text = self._owner.text_of(association, address) if address else "-"
+        return client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
+
+
+class Associations(Component):
+    """Decides IAs. ``recent``: by chaddr, the identity and location of those in the decision log."""
+
+    def __init__(
+        self, state: State, authority: Authority, admission: Admission, discovers: DiscoverHandler,
+        requests: RequestHandler, ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, policies: Policies6,
+        pools: PoolChoice, transactions: Transactions,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._authority = authority
+        self._admission = admission
+        self._discovers = discovers
+        self._requests = requests
+        self._ack_nak = ack_nak
+        self._release_decline = release_decline
+        self._policies = policies
+        self._pools = pools
+        self.transactions = transactions
+        self.recent: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
+
+    @property
+    def _slots(self) -> SlotPlan:
+        assert self._leases.plan.slots is not None
+        return self._leases.plan.slots
+
+    def note(self, transaction: Transaction) -> None:
+        """Remember whose IAs these are, since the decision log knows only their digests."""
+        for each in transaction.associations:
+            remember(self.recent, each.chaddr, (each.identity, transaction.location), MAX_CLIENTS)
+
+    def text_of(self, association: Association, slot: int) -> str:
+        """Return the address or prefix that a slot stands for in an IA."""
+        named = [each for each in _named(association.ia) if slot_of(each.address, each.length) == slot]
+        return lease_text(named[0].address, named[0].length) if named else lease_text(*self._slots.leased_at(slot))
+
+    # --- steps ------------------------------------------------------------------------------------
+
+    def begin(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Start to decide an IA of a Solicit, Request, Renew or Rebind."""
+        kind, named = transaction.request.kind, _named(association.ia)
+        if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named):
+            self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
+            return
+        chosen = self._choose(association, named)
+        slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
+        if kind == c.SOLICIT or (kind == c.REQUEST and slot is None):
+            self._allocate(transaction, association, slot or 0, now)
+        elif kind == c.REQUEST and slot is not None:
+            self._request(transaction, association, slot, now, is_selecting=True)
+        elif chosen is None:
+            lease = self._pools.binding(transaction, association)
+            if lease is not None and lease.state in HELD:
+                self._request(transaction, association, lease.address, now, is_selecting=False)
+            else:
+                self._replace(transaction, association, now)
+        elif slot is None and self._slots.run_at(slot_of(chosen.address, chosen.length)) is not None:
+            self.on_nak(transaction, association)  # its slot stands for another address
+        else:
+            self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
+
+    def are_on_link(self, transaction: Transaction, leases: list[IaLease]) -> bool:
+        """Return whether all addresses are in the subnets of the client's link."""
+        return all(self._slots.subnet_at(each.address) in transaction.client.subnets for each in leases)
+
+    def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
+        """Return the one address or prefix that an IA may keep of those that it names."""
+        if len(named) < 2:
+            return named[0] if named else None
+        valid = [each for each in named if self._slots.slot_of(each.address, each.length) is not None]
+        return next((x for x in valid if self._holds(association, slot_of(x.address, x.length))), (valid or named)[0])
+
+    def _holds(self, association: Association, slot: int) -> bool:
+        lease = self._leases.at(slot)
+        return lease is not None and lease.state in ASSIGNED and lease.chaddr == association.chaddr
+
+    def _message(
+        self, transaction: Transaction, association: Association, kind: int, pool: int, reserved: int | None
+    ) -> IaRequest:
+        policy = self._policies.for_pipeline(transaction.client, pool, reserved)
+        message = IaRequest(self, transaction, association, policy, kind)
+        fqdn = transaction.request.fqdn
+        if fqdn is not None:
+            name = b"".join([bytes((len(label),)) + label for label in fqdn.labels]) + bytes(fqdn.is_complete)
+            message.options[c4.OPT_FQDN] = bytes((fqdn.flags | _ENCODED_NAME, 0, 0)) + name
+        return message
+
+    def _allocate(self, transaction: Transaction, association: Association, hint: int, now: float) -> None:
+        reserved = self._pools.reserved(transaction, association)
+        pool = self._pools.for_new(transaction, association, hint, reserved)
+        if pool is None or self._is_over_limit(transaction, association, now):
+            self._refuse(transaction, association, unavailable(association), now)
+            return
+        association.pool, association.attempts = pool, max(1, association.attempts)
+        message = self._message(transaction, association, c4.DISCOVER, pool, reserved)
+        if hint:
+            message.options[c4.OPT_REQUESTED_ADDRESS] = hint.to_bytes(4, "big")
+        exchange = message.new_exchange()
+        if not self._context.stopping and self._admission.check_rate(exchange, "discover-rate", now):
+            self._discovers.handle(exchange, now)
+
+    def _is_over_limit(self, transaction: Transaction, association: Association, now: float) -> bool:
+        is_over = self._pools.has_too_many(transaction, association)
+        if is_over:
+            self._context.count("dhcp6.too_many_ias")
+            self._decisions.note(association.chaddr, now, "REQUEST", "ignored", "too-many-identities")
+            fields = client_fields6("-", transaction.duid, association.ia.iaid, transaction.mac)
+            self._context.log_client(logging.INFO, "lease-refused", fields, reason="too-many-identities")
+        return is_over
+
+    def _request(
+        self, transaction: Transaction, association: Association, slot: int, now: float, *, is_selecting: bool
+    ) -> None:
+        if not self.transactions.is_current(transaction):
+            return
+        if not self._holds(association, slot) and self._is_over_limit(transaction, association, now):
+            self._refuse(transaction, association, unavailable(association), now)
+            return
+        reserved = self._pools.reserved(transaction, association)
+        association.pool = self._pools.for_slot(transaction, association, slot, reserved)
+        message = self._message(transaction, association, c4.REQUEST, association.pool, reserved)
+        if self._slots.run_at(slot) is not None:
+            message.record = leased_field(*self._slots.leased_at(slot)) + transaction.location
+        if is_selecting:
+            message.options[c4.OPT_SERVER_ID] = _SELECTED
+            message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")
+        else:
+            message.ciaddr = slot
+        self._requests.handle(message.new_exchange(), now)
+
+    def _replace(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Find another address for an IA that has none or may not keep its own."""
+        if not self.transactions.is_current(transaction):
+            return
+        association.attempts += 1
+        if association.attempts > MAX_ATTEMPTS:
+            self._refuse(transaction, association, unavailable(association), now)
+        elif transaction.request.kind == c.REBIND and not transaction.is_preferred:
+            # All servers receive a Rebind, and each would bind an address.
+            self._refuse(transaction, association, None if association.withdrawn else c.STATUS_NO_BINDING, now)
+        else:
+            self._allocate(transaction, association, 0, now)
+
+    def _refuse(self, transaction: Transaction, association: Association, status: int | None, now: float) -> None:
+        association.status = status
+        self._finish(transaction, association, now)
+
+    def _finish(self, transaction: Transaction, association: Association, now: float) -> None:
+        for each in association.withdrawn:
+            slot = slot_of(each.address, each.length)
+            lease = self._leases.at(slot)
+            if slot != association.slot and lease is not None and lease.state is LEASED:
+                self.give_back(transaction, association, each, c4.RELEASE, now)
+        self.transactions.finish(transaction, association, now)
+
+    # --- the pipeline's answers; further steps wait until it has returned ----------------------------
+
+    def on_offer(self, transaction: Transaction, association: Association, slot: int, lease_s: int, now: float) -> None:
+        """Advertise what was offered to an IA, or request it if the message commits."""
+        association.is_waiting = False
+        if transaction.commits:
+            step = partial(self._request, transaction, association, slot, is_selecting=True)
+            self._context.internal_events.append(Continuation(step))
+            return
+        association.slot, association.lease_s = slot, lease_s
+        self._pools.count(transaction, association)
+        self._finish(transaction, association, now)
+
+    def on_ack(self, transaction: Transaction, association: Association, slot: int, lease_s: int, now: float) -> None:
+        """Put what was granted into the Reply. Anything else that a renewing IA names gets a lifetime of 0."""
+        association.slot, association.lease_s, association.is_granted = slot, lease_s, True
+        if transaction.request.kind in (c.RENEW, c.REBIND):
+            granted = self._slots.leased_at(slot)
+            others = [x for x in _named(association.ia) if (x.address, x.length) != granted]
+            association.withdrawn = [IaLease(each.address, each.length) for each in others]
+        self._pools.count(transaction, association)
+        self._finish(transaction, association, now)
+
+    def on_nak(self, transaction: Transaction, association: Association) -> None:
+        """Withdraw what a renewing IA names, and look for something else."""
+        if transaction.request.kind in (c.RENEW, c.REBIND):
+            association.withdrawn = [IaLease(each.address, each.length) for each in _named(association.ia)]
+        self._context.internal_events.append(Continuation(partial(self._replace, transaction, association)))
+
+    # --- messages that end bindings -----------------------------------------------------------------
+
+    def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
+        """Withdraw the offers to a client whose Request names another server."""
+        for each in transaction.associations:
+            lease = self._pools.binding(transaction, each)
+            if lease is not None:
+                message = self._message(transaction, each, c4.REQUEST, self._slots.pool_at(lease.address), None)
+                for named in _named(each.ia)[:1]:
+                    message.options[c4.OPT_REQUESTED_ADDRESS] = slot_of(named.address, named.length).to_bytes(4, "big")
+                self._ack_nak.withdraw_offer(message.new_exchange())
+            self._decisions.note(each.chaddr, now, "REQUEST", "ignored", "other-server-chosen")
+
+    def give_back(
+        self, transaction: Transaction, association: Association, lease: IaLease, kind: int, now: float
+    ) -> bool:
+        """Release or decline an address or prefix. Returns False if it is known not to be bound to the IA."""
+        slot, pool = slot_of(lease.address, lease.length), self._context.pool
+        if slot not in pool:
+            return False
+        index = pool.index_of(slot)
+        is_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
+        if not is_elsewhere and not (self._holds(association, slot) and self._leases.binding(slot) is not None):
+            return False
+        message = self._message(transaction, association, kind, self._slots.pool_at(slot), None)
+        if kind == c4.RELEASE:
+            message.ciaddr = slot
+            self._release_decline.on_release(message.new_exchange(), transaction.event.waited_s, now)
+        else:
+            message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")
+            self._release_decline.on_decline(message.new_exchange(), now)
+        return True
+
+
+def _named(ia: Ia) -> list[IaLease]:
+    """Return the addresses or prefixes of an IA, without the hints that give only a length (RFC 8168 3.1)."""
+    return [each for each in ia.leases if each.address and 0 < each.length <= BITS]

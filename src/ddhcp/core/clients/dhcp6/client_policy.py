@@ -1,0 +1,223 @@
+"""Resolve a DHCPv6 client's reservation and classes into its options and lifetimes, and cache the result."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Final
+
+from ....dhcp import Message as Message4
+from ....dhcp import OptionSet
+from ....dhcp import constants as c4
+from ....dhcp6 import Message
+from ....dhcp6 import constants as c
+from ....primitives.identifiers import ScopeNumber
+from ...events import ClientLink, ClientLink6
+from ...ipv6.prefix import BITS
+from ...ipv6.slot_plan import SlotPlan
+from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
+from ...pool import FIRST_SLOT
+from ...state.component import Component, State
+from ..classification.client_classes import Classifier
+from ..classification.reservations import ReservationIndex
+from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
+
+THIS_SERVER: Final = 1  # in place of option 54
+_ADDRESS_SIZE: Final = 16
+_ARCHITECTURE_4: Final = 93
+_ARCHITECTURE_6: Final = 61  # RFC 5970 3.3, with the values of DHCPv4
+_RFC_4361_PREFIX: Final = b"\xff\0\0\0\0"
+_NO_OPTIONS: Final = OptionSet({})
+
+
+@dataclass(slots=True)
+class Terms:
+    """What a client gets in one subnet. ``preferred_s``: 0 for the valid lifetime. ``domain``: for its FQDN."""
+
+    options: dict[int, bytes]
+    forced: frozenset[int]
+    valid_s: int
+    preferred_s: int
+    t1_s: int
+    t2_s: int
+    domain: str
+
+
+class Client:
+    """What the configuration says about the clients on a link that have the same reservation and classes.
+
+    ``pools``: by IA option code, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
+    ``terms``: by subnet. ``denied``: why they are not served, "" if they are.
+    """
+
+    __slots__ = ("denied", "host", "link", "policies", "pools", "reserved", "subnets", "terms")
+
+    def __init__(self, link: ClientLink6, subnets: tuple[int, ...], host: Reservation | None, denied: str) -> None:
+        self.link = link
+        self.subnets = subnets
+        self.host = host
+        self.denied = denied
+        self.pools: dict[int, list[int]] = {c.OPT_IA_NA: [], c.OPT_IA_PD: []}
+        self.reserved: dict[int, int] = {}
+        self.terms: dict[int, Terms] = {}
+        self.policies: dict[tuple[int, int | None], ClientPolicy] = {}  # by pool and reserved slot
+
+
+class Policies6(Component):
+    """Matches DHCPv6 clients to reservations and classes. ``version`` changes whenever the results may."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.version = 0
+        self._known: dict[tuple[str, tuple[int, ...], int | None, int], Client] = {}
+        self._policy = self._context.config.policy
+        self._index()
+
+    def refresh(self) -> None:
+        """Apply a changed configuration, link or lease time."""
+        self.version += 1
+        self._known.clear()
+        if self._policy is not self._context.config.policy:
+            self._policy = self._context.config.policy
+            self._index()
+
+    def _index(self) -> None:
+        policy, slots = self._policy, self._policy.slots
+        self._classes = Classifier(policy.classes)
+        self._hosts: ReservationIndex | None = None
+        if slots is not None:
+            self._context.cover_lease(max(subnet.profile.lease_time_s or 0 for subnet in slots.subnets))
+            if policy.reservations:
+                # The index prefers the host whose address is in the client's subnet, so it gets subnets as addresses.
+                hosts = [_located(host, slots) for host in policy.reservations]
+                self._hosts = ReservationIndex(hosts, ScopeNumber)
+
+    def resolve(self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes) -> Client:
+        """Return what applies to the sender of a message. ``mac``: b"" if unknown."""
+        host, memberships = None, 0
+        if self._hosts is not None or self._policy.classes:
+            host, memberships = self._classify(request, subnets, mac)
+        key = (link.name, subnets, host, memberships)
+        client = self._known.get(key)
+        if client is None:
+            if len(self._known) >= MAX_CACHED + 2 * len(self._policy.subnets6):
+                self._known.clear()
+            client = self._known[key] = self._make(link, subnets, host, memberships)
+        return client
+
+    def _classify(self, request: Message, subnets: tuple[int, ...], mac: bytes) -> tuple[int | None, int]:
+        sent, port = _as_dhcp4(request, mac), self.trusted_port(request)
+        host = None
+        for subnet in subnets if self._hosts is not None else ():
+            assert self._hosts is not None
+            found = self._hosts.of(sent, ScopeNumber(subnet), port)
+            address = None if found is None else self._policy.reservations[found].address6
+            host = host if found is None else found
+            if address is not None and address in self._policy.subnets6[subnet].network:
+                break
+        reservation = self._policy.reservations[host] if host is not None else None
+        return host, self._classes.memberships(sent, reservation, port)
+
+    def trusted_port(self, request: Message) -> dict[int, bytes]:
+        """Return the relay's port as sub-options of option 82. That of a bridge counts only if switches are trusted."""
+        if not request.relays or not (request.link_address or self._policy.trusts_option_82):
+            return {}
+        return {c4.RELAY_CIRCUIT_ID: request.interface_id, c4.RELAY_REMOTE_ID: request.remote_id}
+
+    def _make(self, link: ClientLink6, subnets: tuple[int, ...], number: int | None, memberships: int) -> Client:
+        slots = self._policy.slots
+        assert slots is not None
+        host = self._policy.reservations[number] if number is not None else None
+        classes = tuple(each for each in self._classes.named(memberships) if not each.subnets)
+        client = Client(link, subnets, host, denial(host, classes))
+        for subnet in subnets:
+            client.terms[subnet] = self._terms(link, slots.subnets[subnet], classes, host)
+            for pool in slots.pools_of[subnet]:
+                only = self._classes.of(slots.pools[pool].only)
+                if slots.dynamic[pool] and (not only or only & memberships):
+                    client.pools[c.OPT_IA_NA if slots.pools[pool].length == BITS else c.OPT_IA_PD].append(pool)
+        if host is not None:
+            client.reserved = _reserved_slots(host, subnets, slots)
+        return client
+
+    def _terms(
+        self, link: ClientLink6, subnet: Subnet6, classes: tuple[ClientClass, ...], host: Reservation | None
+    ) -> Terms:
+        layers: list[Profile] = [self._policy.everyone, subnet.profile, *(each.profile for each in classes)]
+        layers += [host.profile] if host is not None else []
+        options = {code: value for layer in layers for code, value in layer.options6.items()}
+        if c.OPT_DNS_SERVERS in options:
+            options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], link, subnet)
+        domain = self._context.config.options.get(c4.OPT_DOMAIN_NAME, b"")
+        for layer in layers:
+            domain = layer.options.get(c4.OPT_DOMAIN_NAME, domain)
+        return Terms(
+            {code: value for code, value in options.items() if value},  # an empty value removes an option
+            frozenset(code for layer in layers for code in layer.forced6),
+            most_specific(layers, "lease_time_s", None) or self._context.lease_time_s,
+            most_specific(layers, "preferred_lifetime_s", None) or 0,
+            most_specific(layers, "renewal_time_s", None) or 0,
+            most_specific(layers, "rebinding_time_s", None) or 0,
+            domain.decode("ascii", "replace"),
+        )
+
+    def terms_of(self, client: Client, pool: int) -> Terms:
+        """Return a client's terms in the subnet of a pool."""
+        assert self._policy.slots is not None
+        return client.terms.get(self._policy.slots.pools[pool].subnet) or client.terms[client.subnets[0]]
+
+    def for_pipeline(self, client: Client, pool: int, reserved: int | None) -> ClientPolicy:
+        """Return the policy of one of a client's IAs. ``reserved``: the slot that is reserved for this IA."""
+        policy = client.policies.get((pool, reserved))
+        if policy is None:
+            terms = self.terms_of(client, pool)
+            policy = client.policies[pool, reserved] = ClientPolicy(
+                link=ClientLink(client.link.name, 0, 0, client.link.mac),
+                scope=ScopeNumber(self._leases.plan.ipv4_scopes + pool), network=Network(FIRST_SLOT), source=0,
+                server_id=THIS_SERVER, options=_NO_OPTIONS, options_with_nul=_NO_OPTIONS, lease_s=terms.valid_s,
+                min_s=terms.valid_s, max_s=terms.valid_s, next_server=0, boot_file=b"", server_name=b"",
+                broadcast=Broadcast.AS_ASKED, v6only=False, domain=terms.domain,
+                reservation=client.host if reserved is not None else None, reserved=reserved, denied="",
+                t1_s=terms.t1_s, t2_s=terms.t2_s,
+            )  # fmt: skip
+        return policy
+
+
+def _located(host: Reservation, slots: SlotPlan) -> Reservation:
+    """Return a reservation whose address is the position of its IPv6 subnet, or None."""
+    subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
+    return replace(host, address=subnet, subnets=())
+
+
+def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, int]:
+    """Return a host's reserved slots that apply on a link. A prefix outside the pools goes with the host's address."""
+    found: dict[int, int] = {}
+    is_at_home = host.address6 is None or slots.subnet_at(host.address6) in subnets
+    if host.address6 is not None and is_at_home and (slot := slots.slot_of(host.address6, BITS)) is not None:
+        found[c.OPT_IA_NA] = slot
+    if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
+        pool = slots.pool_at(slot)
+        if slots.pools[pool].subnet in subnets if pool else is_at_home:
+            found[c.OPT_IA_PD] = slot
+    return {kind: slot for kind, slot in found.items() if slots.reserved.get(slot) is host}
+
+
+def _with_own_address(servers: bytes, link: ClientLink6, subnet: Subnet6) -> bytes:
+    """Replace the unspecified address in a list of servers by this node's, preferably in the subnet."""
+    addresses = sorted((address for address, _ in link.addresses), key=lambda address: address not in subnet.network)
+    own = addresses[0].to_bytes(_ADDRESS_SIZE, "big") if addresses else b""
+    entries = [servers[at : at + _ADDRESS_SIZE] for at in range(0, len(servers), _ADDRESS_SIZE)]
+    return b"".join([entry if any(entry) else own for entry in entries])
+
+
+def _as_dhcp4(request: Message, mac: bytes) -> Message4:
+    """Express what a client says about itself in the options of DHCPv4, to which classes and reservations refer."""
+    fqdn = request.fqdn
+    user_classes = [each for each in request.user_classes if 0 < len(each) <= 255]
+    options = {
+        c4.OPT_CLIENT_ID: _RFC_4361_PREFIX + request.client_id,
+        c4.OPT_HOSTNAME: fqdn.labels[0] if fqdn is not None and fqdn.labels else b"",
+        c4.OPT_VENDOR_CLASS: request.vendor_class,
+        c4.OPT_USER_CLASS: b"".join([bytes((len(each),)) + each for each in user_classes]),
+        _ARCHITECTURE_4: request.options.get(_ARCHITECTURE_6, b""),
+    }
+    return Message4(chaddr=mac.ljust(16, b"\0"), options={code: value for code, value in options.items() if value})

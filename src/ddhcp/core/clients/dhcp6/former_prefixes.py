@@ -1,0 +1,83 @@
+"""Withhold the prefixes that overlap a delegation which the configuration no longer provides for.
+
+Prefixes of different lengths have different slots, so after an edit the lease table alone would not keep them apart.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...address_set import AddressSet, Span
+from ...bindings.address_space import AddressSpace
+from ...ipv6.binding import read_binding
+from ...ipv6.prefix import BITS
+from ...ipv6.slot_plan import SlotPlan
+from ...pool import FIRST_SLOT
+from ...state.component import Component, State
+from ...state.lease import HELD
+
+RESCAN_S: Final = 2.0
+SETTLED_AFTER_S: Final = 60.0  # within which the replicas have sent what they granted before the edit
+
+
+class FormerPrefixes(Component):
+    """Excludes slots from allocation for as long as such a delegation runs."""
+
+    def __init__(self, state: State, address_space: AddressSpace) -> None:
+        super().__init__(state)
+        self._address_space = address_space
+        self._former: tuple[Span, ...] = ()
+        self._scan_at = math.inf
+        self._settled_at = -math.inf
+
+    def review(self, now: float) -> None:
+        """Look for former delegations now and for a while, because the configuration or the replicas have changed."""
+        self._scan_at, self._settled_at, self._former = now, now + SETTLED_AFTER_S, ((0, 0),)
+        self.run(now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` must next look for former delegations, infinity if never."""
+        return self._scan_at
+
+    def run(self, now: float) -> None:
+        """Update the withheld slots."""
+        if now < self._scan_at:
+            return
+        slots = self._leases.plan.slots
+        if slots is None or all(run.length == BITS for run in slots.runs):
+            self._scan_at = math.inf
+            self._address_space.withhold(set())
+            return
+        former = self._former_prefixes(slots)
+        if former.spans != self._former:
+            self._former = former.spans
+            self._address_space.withhold(_overlapped(slots, former))
+        is_unsettled = now < self._settled_at or any(peer.differences for peer in self._peers.partners.values())
+        self._scan_at = now + RESCAN_S if former.spans or is_unsettled else math.inf
+
+    def _former_prefixes(self, slots: SlotPlan) -> AddressSet:
+        pool, found = self._context.pool, []
+        for index in (*self._leases.own_indices, *self._leases.replica_indices):
+            first = pool.first_address(index)
+            run = slots.run_at(first)
+            if first < FIRST_SLOT or (run is not None and run.last >= first + pool.block_size - 1):
+                continue
+            for lease in self._leases.in_block(index):
+                if lease.state in HELD and slots.run_at(lease.address) is None:
+                    binding = read_binding(lease.identity, lease.relay_info)
+                    if binding.is_prefix:
+                        found.append((binding.address, binding.address | ((1 << (BITS - binding.length)) - 1)))
+        return AddressSet(found)
+
+
+def _overlapped(slots: SlotPlan, former: AddressSet) -> set[int]:
+    found: set[int] = set()
+    for run in slots.runs if former.spans else ():
+        if run.length < BITS:
+            shift = BITS - run.length
+            for low, high in former.within(run.base, run.address_at(run.last + 1) - 1):
+                found.update(
+                    range(run.first + ((low - run.base) >> shift), run.first + ((high - run.base) >> shift) + 1)
+                )
+    return found

@@ -1,0 +1,130 @@
+"""Track the IPv6 side of the client links, and select the subnets of a client's link (RFC 8415 13.1)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from ....dhcp6 import Message
+from ....primitives.identifiers import ScopeNumber
+from ...bindings.address_space import AddressSpace
+from ...events import ClientLink, ClientLink6
+from ...ipv6.prefix import BITS, Prefix
+from ...ipv6.slot_plan import NO_SUBNET, SlotPlan
+from ...ipv6.slots import tag_of
+from ...state.component import Component, State
+
+_STAND_IN_BITS: Final = 16
+_HOST_MASK: Final = 0xFFFF
+_LINK_BITS: Final = 64
+
+
+class Links6(Component):
+    """Knows which subnets are on which link or behind which relay. Subnets are positions in ``Policy.subnets6``.
+
+    ``attached``: the scopes of the subnets on the links.
+    """
+
+    def __init__(self, state: State, address_space: AddressSpace) -> None:
+        super().__init__(state)
+        self._address_space = address_space
+        self.links: dict[str, ClientLink6] = {}
+        self._relayed: set[Prefix] = set()  # subnets that have had clients behind a relay which is not configured
+        self.refresh()
+
+    @property
+    def slots(self) -> SlotPlan | None:
+        """The layout of the IPv6 subnets, None without any."""
+        return self._leases.plan.slots
+
+    def refresh(self) -> None:
+        """Apply changed links or subnets."""
+        self._on_links: dict[str, tuple[int, ...]] = {}
+        self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
+        self.attached: list[ScopeNumber] = []
+        slots = self.slots
+        if slots is None:
+            return
+        by_interface: dict[str, list[int]] = {}
+        for number, subnet in enumerate(slots.subnets):
+            by_interface.setdefault(subnet.interface, []).append(number)
+            for relay in subnet.relays:
+                self._by_relay.setdefault(BITS - relay.length, {}).setdefault(relay.first, []).append(number)
+        for link in self.links.values():
+            found = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
+            self._on_links[link.name] = tuple(sorted({*found, *by_interface.get(link.name, ())}))
+            for address, _ in link.addresses:
+                if (slot := slots.slot_of(address, BITS)) is not None:
+                    self._address_space.exclude(slot)
+        scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
+        self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
+
+    def _scopes(self, slots: SlotPlan, subnets: Iterable[int]) -> list[ScopeNumber]:
+        first = self._leases.plan.ipv4_scopes
+        return sorted(ScopeNumber(first + pool) for number in subnets for pool in slots.pools_of[number])
+
+    def subnets_on(self, link: str) -> tuple[int, ...]:
+        """Return the subnets on a client link."""
+        return self._on_links.get(link, ())
+
+    def served(self) -> frozenset[ScopeNumber]:
+        """Return the scopes in which this node can have clients now."""
+        slots = self.slots
+        if slots is None or not self.links:
+            return frozenset()
+        subnets = {number for found in self._on_links.values() for number in found}
+        for number, subnet in enumerate(slots.subnets):
+            if subnet.relays or self._context.config.policy.relays6 or subnet.network in self._relayed:
+                subnets.add(number)
+        return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
+
+    def note_relayed(self, subnet: int) -> bool:
+        """Count a subnet as served, because a relay has sent its clients here. Returns whether that is new."""
+        assert self.slots is not None
+        network = self.slots.subnets[subnet].network
+        is_new = network not in self._relayed
+        self._relayed.add(network)
+        return is_new
+
+    def note_allocated(self, slots_here: Iterable[int]) -> None:
+        """Count subnets as served in which this node could allocate before it started."""
+        slots = self.slots
+        if slots is not None:
+            runs = [slots.run_at(slot) for slot in slots_here]
+            for subnet in {slots.pools[run.pool].subnet for run in runs if run is not None} - {NO_SUBNET}:
+                self.note_relayed(subnet)
+
+    def stand_ins(self) -> dict[str, ClientLink]:
+        """Describe each link by a network of slots, for finding failover partners on a link without IPv4.
+
+        Servers in one /64 get the same network. Those with the same address, as in a mesh, get the same host too.
+        """
+        found: dict[str, ClientLink] = {}
+        slots = self.slots
+        for link in self.links.values() if slots is not None else ():
+            assert slots is not None
+            networks = [slots.subnets[number].network for number in self._on_links[link.name]]
+            own = sorted(address for address, _ in link.addresses)
+            if not networks and not own:
+                continue
+            network = networks[0] if networks else Prefix(own[0] >> _LINK_BITS << _LINK_BITS, _LINK_BITS)
+            host = next((address for address in own if address in network), link.link_local)
+            folded = (host ^ host >> 16 ^ host >> 32 ^ host >> 48) & _HOST_MASK
+            found[link.name] = ClientLink(link.name, tag_of(network) & ~_HOST_MASK | folded, _STAND_IN_BITS, link.mac)
+        return found
+
+    def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:
+        """Return the subnets of a client's link; none if they are not served, or not for this relay."""
+        slots, address = self.slots, request.link_address
+        if slots is None or not address:  # without one, the relay is a bridge on the link (RFC 6221)
+            return self.subnets_on(link)
+        found, containing = self._behind(address), slots.subnet_at(address)
+        if containing is None:
+            return tuple(sorted(found or self._behind(source)))
+        relays = (*slots.subnets[containing].relays, *self._context.config.policy.relays6)
+        if not relays or any(address in each or source in each for each in relays):
+            found.update(next((x for x in self._on_links.values() if containing in x), (containing,)))
+        return tuple(sorted(found))
+
+    def _behind(self, relay: int) -> set[int]:
+        return {x for bits, subnets in self._by_relay.items() for x in subnets.get(relay >> bits << bits, ())}

@@ -1,0 +1,143 @@
+"""Build and send the Advertise and Reply messages (RFC 8415 18.3)."""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from ....dhcp6 import Ia, IaLease, build_reply, fqdn_reply, reply_port
+from ....dhcp6 import constants as c
+from ....primitives.digests import blake2b
+from ....primitives.identifiers import NO_PEER
+from ...effects import Log, RunHook, SendDhcp6
+from ...ipv6.prefix import lease_text
+from ...outbox import GRANTED6
+from ...policy import INFINITE_LEASE_S
+from ...state.client_log import client_fields6
+from ...state.component import Component, State
+from ..replies import configured_timers
+from .client_policy import Policies6, Terms
+from .transaction import Association, Transaction
+
+_DUID_UUID: Final = b"\0\4"  # RFC 6355
+_HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
+_UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
+_UUID_VERSION_8: Final = 8 << 76 | 2 << 62  # RFC 9562 5.8
+
+
+class Replies6(Component):
+    """Emits replies, with the hook calls and log lines of what they grant."""
+
+    def __init__(self, state: State, policies: Policies6) -> None:
+        super().__init__(state)
+        self._policies = policies
+        self._duid, self._duid_of = b"", NO_PEER
+
+    @property
+    def server_id(self) -> bytes:
+        """This node's DUID. It follows from the stored identity, so it outlasts a new MAC but not a cloning."""
+        if self._duid_of != self._context.address:
+            self._duid_of = self._context.address
+            digest = int.from_bytes(blake2b(self._duid_of, digest_size=16).digest(), "big")
+            self._duid = _DUID_UUID + (digest & ~_UUID_FIXED_BITS | _UUID_VERSION_8).to_bytes(16, "big")
+        return self._duid
+
+    def bindings(self, transaction: Transaction, now: float) -> None:
+        """Answer a Solicit, Request, Renew or Rebind with the IAs that have been decided."""
+        request, client = transaction.request, transaction.client
+        ias: list[Ia] = []
+        bound = [each for each in transaction.associations if each.slot]
+        t1_s = t2_s = INFINITE_LEASE_S if bound else 0
+        for each in transaction.associations:
+            leases = list(each.withdrawn)
+            if each.slot:
+                terms = self._policies.terms_of(client, each.pool)
+                leases.insert(0, self._lease(each, terms, now))
+                timers = _timers_s(terms, leases[0])
+                t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
+            if leases or each.status is not None:
+                ias.append(Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
+        for ia in ias:
+            if ia.status is None:
+                ia.t1_s, ia.t2_s = t1_s, t2_s
+        terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
+        options = (
+            self._options(transaction, terms) if bound or not ias or transaction.commits else _retry_options(terms)
+        )
+        if bound and (fqdn := request.fqdn) is not None:
+            name = client.host.hostname if client.host is not None else b""
+            options[c.OPT_CLIENT_FQDN] = fqdn_reply(self._context.config.fqdn_policy, fqdn, terms.domain, name)
+        if not transaction.commits:
+            is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
+            if bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative:
+                options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
+            self._send(transaction, c.ADVERTISE, ias, options)
+            return
+        if request.kind == c.SOLICIT:
+            options[c.OPT_RAPID_COMMIT] = b""
+        self._send(transaction, c.REPLY, ias, options, granted=bound)
+        for each in bound:
+            self._report(transaction, each)
+
+    def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
+        assert self._leases.plan.slots is not None
+        run = self._leases.plan.slots.run_at(association.slot)
+        assert run is not None
+        valid_s = association.lease_s
+        if valid_s != INFINITE_LEASE_S and association.is_granted:  # the reply may have waited for another IA
+            valid_s = max(1, valid_s - int(now - association.decided_at))
+        return IaLease(
+            run.address_at(association.slot), run.length, min(valid_s, terms.preferred_s or valid_s), valid_s
+        )
+
+    def _report(self, transaction: Transaction, association: Association) -> None:
+        assert self._leases.plan.slots is not None
+        text = lease_text(*self._leases.plan.slots.leased_at(association.slot))
+        fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
+        self._context.effects.append(RunHook(("lease6", text, str(fields["mac"]), str(fields["duid"]))))
+        fields["seconds"], fields["link"] = association.lease_s, transaction.event.link
+        self._context.effects.append(Log(logging.INFO, GRANTED6, fields))
+
+    def information(self, transaction: Transaction) -> None:
+        """Answer an Information-request."""
+        self._send(transaction, c.REPLY, [], self._options(transaction, self._policies.terms_of(transaction.client, 0)))
+
+    def status(self, transaction: Transaction, status: int, ias: list[Ia]) -> None:
+        """Answer a Confirm, Release or Decline."""
+        self._send(transaction, c.REPLY, ias, {}, status)
+
+    def _options(self, transaction: Transaction, terms: Terms) -> dict[int, bytes]:
+        if not terms.options:
+            return {}
+        request = transaction.request
+        options = {x: terms.options[x] for x in (*request.requested_options, *terms.forced) if x in terms.options}
+        if request.kind != c.INFORMATION_REQUEST:
+            options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
+        return options
+
+    def _send(
+        self, transaction: Transaction, kind: int, ias: list[Ia], options: dict[int, bytes], status: int | None = None,
+        granted: list[Association] | None = None,
+    ) -> None:  # fmt: skip
+        request, event = transaction.request, transaction.event
+        payload = build_reply(request, kind, self.server_id, ias, options, status)
+        self._context.count("dhcp6.send_reply" if kind == c.REPLY else "dhcp6.send_advertise")
+        binding = granted[0].slot if granted is not None and len(granted) == 1 else None
+        self._context.effects.append(
+            SendDhcp6(event.link, payload, event.source, reply_port(request, event.port), bool(granted), binding)
+        )
+
+
+def _retry_options(terms: Terms) -> dict[int, bytes]:
+    """Return the only option that a client takes from an Advertise without addresses (RFC 8415 18.2.9)."""
+    return {code: value for code, value in terms.options.items() if code == c.OPT_SOL_MAX_RT}
+
+
+def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:
+    """Return T1 and T2: as configured, else 0.5 and 0.8 times the preferred lifetime (RFC 8415 21.4)."""
+    preferred_s = lease.preferred_s
+    t1_s, t2_s = max(1, preferred_s // 2), max(1, preferred_s * 4 // 5)
+    if terms.t1_s or terms.t2_s:
+        is_shortened = lease.valid_s < terms.valid_s
+        return configured_timers(terms.t1_s, terms.t2_s, lease.valid_s, t1_s, t2_s, is_shortened=is_shortened)
+    return (preferred_s, preferred_s) if preferred_s == INFINITE_LEASE_S else (t1_s, t2_s)

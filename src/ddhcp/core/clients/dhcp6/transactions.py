@@ -1,0 +1,102 @@
+"""Collect the outcomes of a message's IAs, and decide when to reply."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ....dhcp6 import constants as c
+from ....primitives.identifiers import ScopeNumber
+from ...state.component import Component, State
+from ...state.timers import Timers
+from ..allocation.wait_queue import WAIT_LIFETIME_S
+from .client_policy import Policies6
+from .replies import Replies6
+from .transaction import Association, Transaction
+
+REVIEW_S: Final = 0.4  # outlasts a loan from a peer, and ends before a client chooses among the Advertise messages
+PATIENCE_S: Final = 2.5  # how long a decided IA waits for the others; outlasts the claim of a block
+MAX_OPEN: Final = 16384  # beyond that, a message is answered only once all its IAs have an outcome
+
+
+def unavailable(association: Association) -> int:
+    """Return the status code of an IA for which there is no address or prefix."""
+    return c.STATUS_NO_ADDRS_AVAIL if association.ia.kind == c.OPT_IA_NA else c.STATUS_NO_PREFIX_AVAIL
+
+
+class Transactions(Component):
+    """Holds the messages with undecided IAs. Where DHCPv4 is silent for lack of addresses, DHCPv6 says so."""
+
+    def __init__(self, state: State, policies: Policies6, replies: Replies6) -> None:
+        super().__init__(state)
+        self._policies = policies
+        self._replies = replies
+        self._open: dict[bytes, Transaction] = {}
+        self._reviews: Timers[bytes] = Timers()
+
+    def is_current(self, transaction: Transaction) -> bool:
+        """Return whether a message still awaits its reply, and the policy under which it was admitted holds."""
+        return bool(transaction.associations) and transaction.version == self._policies.version
+
+    def joined(self, transaction: Transaction) -> Transaction:
+        """Return the open transaction that a message repeats, with the new return path; else the message's own."""
+        earlier = self._open.get(transaction.key) if self._open else None
+        if earlier is None or not self.is_current(earlier) or earlier.client is not transaction.client:
+            return transaction
+        earlier.request, earlier.event = transaction.request, transaction.event
+        return earlier
+
+    def watch(self, transaction: Transaction, now: float) -> None:
+        """Review a message from time to time until it is answered."""
+        if transaction.associations and (len(self._open) < MAX_OPEN or transaction.key in self._open):
+            self._open[transaction.key] = transaction
+            self._reviews.set(transaction.key, min(now + REVIEW_S, self._reviews.at(transaction.key)))
+
+    def finish(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Note that an IA has its outcome, and reply if it was the last."""
+        association.is_done, association.is_waiting = True, False
+        if association.slot or association.withdrawn:
+            association.decided_at = now
+        if all(each.is_done for each in transaction.associations):
+            self._reply(transaction, now)
+        elif now > transaction.began_at:
+            self.watch(transaction, now)
+
+    def _reply(self, transaction: Transaction, now: float) -> None:
+        self._replies.bindings(transaction, now)
+        self._close(transaction)
+
+    def _close(self, transaction: Transaction) -> None:
+        transaction.associations = []
+        if self._open and self._open.get(transaction.key) is transaction:
+            del self._open[transaction.key]
+            self._reviews.cancel(transaction.key)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` must next review an open message, infinity if never."""
+        return self._reviews.next_at()
+
+    def run(self, now: float) -> None:
+        """Answer the messages that have waited long enough, and drop those for which there is no answer."""
+        while (key := self._reviews.pop(now)) is not None:
+            transaction = self._open[key]
+            if self.is_current(transaction) and now < transaction.began_at + WAIT_LIFETIME_S:
+                self._review(transaction, now)
+            else:
+                self._close(transaction)
+
+    def _review(self, transaction: Transaction, now: float) -> None:
+        age_s = now - transaction.began_at
+        is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
+        reply_at = min([each.decided_at for each in transaction.associations], default=math.inf) + PATIENCE_S
+        for each in transaction.associations:
+            is_full = ScopeNumber(self._leases.plan.ipv4_scopes + each.pool) in self._demand.full
+            is_exhausted = each.is_waiting and is_full and (not self._table.claiming or age_s >= PATIENCE_S)
+            # A lease that is left out of the Reply goes on, and the client asks again (RFC 8415 18.2.10.1).
+            is_given_up = now >= reply_at and (each.is_waiting or not is_renewal)
+            if not each.is_done and (is_exhausted or is_given_up):
+                each.status, each.is_done = unavailable(each), True
+        if now >= reply_at or all(each.is_done for each in transaction.associations):
+            self._reply(transaction, now)
+        else:
+            self._reviews.set(transaction.key, min(reply_at, now + max(REVIEW_S, age_s / 2)))

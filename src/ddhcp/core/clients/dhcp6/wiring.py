@@ -1,0 +1,38 @@
+"""Assemble the DHCPv6 server on top of the DHCPv4 pipeline."""
+
+from __future__ import annotations
+
+from ...authority.authority import Authority
+from ...bindings.address_space import AddressSpace
+from ...membership.subnet_exchange import SubnetExchange
+from ...state.component import State
+from ..admission.gate import Admission
+from ..admission.load_balancing import LoadBalancer
+from ..handlers.ack_nak import AckNakDecider
+from ..handlers.discover import DiscoverHandler
+from ..handlers.release_decline import ReleaseDeclineHandler
+from ..handlers.request import RequestHandler
+from .associations import Associations
+from .client_policy import Policies6
+from .former_prefixes import FormerPrefixes
+from .links import Links6
+from .pool_choice import PoolChoice
+from .replies import Replies6
+from .server import Server6
+from .transactions import Transactions
+
+
+def make_server(
+    state: State, subnet_exchange: SubnetExchange, authority: Authority, address_space: AddressSpace,
+    load_balancer: LoadBalancer, admission: Admission, discovers: DiscoverHandler, requests: RequestHandler,
+    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler,
+) -> Server6:  # fmt: skip
+    """Build the DHCPv6 components of a node."""
+    policies = Policies6(state)
+    replies = Replies6(state, policies)
+    associations = Associations(
+        state, authority, admission, discovers, requests, ack_nak, release_decline, policies,
+        PoolChoice(state, subnet_exchange), Transactions(state, policies, replies),
+    )  # fmt: skip
+    links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
+    return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes)

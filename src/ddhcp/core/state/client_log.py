@@ -1,0 +1,22 @@
+"""Describe the clients of both families in log lines."""
+
+from __future__ import annotations
+
+from ..formatting import mac_text
+from ..ipv6.binding import read_binding
+from ..pool import FIRST_SLOT, dotted
+from .address_plan import AddressPlan
+from .lease import Lease
+
+
+def client_fields6(leased: str, duid: bytes, iaid: int, mac: bytes) -> dict[str, object]:
+    """Return the log fields of a DHCPv6 client."""
+    return {"address": leased, "duid": duid.hex(":") or "-", "iaid": iaid, "mac": mac_text(mac) or "-"}
+
+
+def lease_fields(lease: Lease, plan: AddressPlan) -> dict[str, object]:
+    """Return the log fields of a binding."""
+    if lease.address < FIRST_SLOT:
+        return {"address": dotted(lease.address), "mac": mac_text(lease.chaddr)}
+    binding = read_binding(lease.identity, lease.relay_info or plan.leased_field(lease.address))
+    return client_fields6(binding.text, binding.duid, binding.iaid, binding.mac)

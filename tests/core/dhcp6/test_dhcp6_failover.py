@@ -1,0 +1,207 @@
+"""DHCPv6 clients keep address and prefix through outages, moves and edits, by the rules of DHCPv4."""
+
+from dataclasses import replace
+from itertools import pairwise
+
+import pytest
+
+from ddhcp.core import events as e
+from ddhcp.core.config import DEFAULT_LEAD_TIME_S
+from ddhcp.core.ipv6.binding import read_binding
+from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.dhcp6 import Relay
+from ddhcp.dhcp6 import constants as c
+from ddhcp.sim.disk import Disk
+from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, withdrawn
+from support.virtual_lan import LEASE_S, mac
+
+
+def booted(lan, count, **settings):
+    clients = [lan.client(**settings) for _ in range(count)]
+    return {client: client.boot() for client in clients}
+
+
+def assert_disjoint(clients):
+    held = sorted((prefix(text) for client in clients for text in client.held), key=lambda each: each.first)
+    assert not any(one.overlaps(other) for one, other in pairwise(held))
+
+
+@pytest.mark.parametrize("has_ipv4", [True, False])
+@pytest.mark.parametrize("seed", range(3))
+def test_clients_keep_everything_through_the_death_of_either_server(has_ipv4, seed):
+    lan = Lan6(has_ipv4=has_ipv4, seed=seed)
+    held = booted(lan, 12)
+    assert len({client.server_id for client in held}) == 2
+    assert {client.valid_s for client in held} == {LEASE_S}
+    for dead in (0, 1):
+        lan.kill(dead)
+        assert {client: client.rebind() for client in held} == held
+        assert {client.valid_s for client in held} == {LEASE_S}
+        newcomers = booted(lan, 40)
+        assert {(len(client.held), client.valid_s) for client in newcomers} == {(2, DEFAULT_LEAD_TIME_S)}
+        held |= newcomers
+        lan.start(dead)
+    assert {client: client.boot() for client in held} == held
+    assert_disjoint(held)
+
+
+def test_a_server_keeps_its_duid_and_an_empty_disk_is_refilled():
+    lan = Lan6()
+    held = booted(lan, 8)
+    lan.kill(0)
+    lan.restart(0, Disk())
+    lan.run_for(30)
+    lan.kill(1)
+    assert {client: client.rebind() for client in held} == held
+    lan.start(0, 1)
+    assert {client: client.renew() for client in held} == held
+
+
+def test_the_halves_of_a_split_lan_grant_nothing_twice():
+    lan = Lan6()
+    lan.partition()
+    lan.run_for(90)
+    held = booted(lan, 50, at=0) | booted(lan, 50, at=1)
+    assert {len(each) for each in held.values()} == {2}
+    assert_disjoint(held)
+    lan.partition(False)
+    lan.run_for(90)
+    for client in held:
+        client.at = 1 - client.at
+    assert {client: client.rebind() for client in held} == held
+
+
+def test_a_broken_sync_cable_is_no_death_without_ipv4():
+    lan = Lan6(has_ipv4=False, lease_time_s=300)
+    lan.partition(splits_lan=False)
+    lan.run_for(1500)
+    assert not lan.logged("peer-declared-down")
+
+
+def test_only_one_server_commits_rapidly():
+    lan = Lan6(policy=Policy(subnets6=(SUBNET,), rapid_commit=True))
+    held = booted(lan, 10, options={c.OPT_RAPID_COMMIT: b""})
+    assert all(client.reply.rapid_commit for client in held)
+    assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == 2 * len(held)
+
+
+def test_the_partner_knows_the_next_hop_of_a_prefix():
+    lan = Lan6()
+    held = lan.client(kinds=[PD]).boot()
+    for disk in lan.disks:
+        (binding,) = [read_binding(x.identity, x.relay_info) for x in disk.leases.values() if x.state == "leased"]
+        assert ([binding.text], binding.next_hop, binding.mac) == (held, address("fe80::1:1"), mac(1))
+
+
+def test_relayed_clients_outlive_a_restart_and_a_death():
+    far = Subnet6(prefix("2001:db8:2::/64"), prefix_pools=(PrefixPool(prefix("2001:db8:2000::/48"), 56),))
+    lan, relays = Lan6(policy=Policy(subnets6=(far,))), [Relay(0, address("2001:db8:2::1"), address("fe80::9"), {})]
+    held = booted(lan, 6, relays=relays)
+    lan.run_for(10)
+    lan.kill(0)
+    lan.start(0)
+    lan.kill(1)
+    assert {client: client.rebind() for client in held} == held
+    assert {len(each) for each in booted(lan, 60, relays=relays).values()} == {2}
+
+
+class Mesh6(Lan6):
+    def client_link(self, number):
+        return super().client_link(0)
+
+    def client_link6(self, number):
+        return super().client_link6(0)
+
+
+@pytest.mark.parametrize("has_ipv4", [True, False])
+def test_a_roaming_client_keeps_everything(has_ipv4):
+    lan = Mesh6(7, has_ipv4=has_ipv4)
+    lan.run_for(60)
+    client = lan.client(at=0)
+    held = client.boot()
+    assert len(held) == 2
+    for client.at in range(1, 7):
+        assert client.rebind() == client.renew() == client.boot() == held
+    lan.run_for(30)  # a forwarded release that follows a grant at once may be older than it
+    assert client.send(c.RELEASE).ias == []
+    lan.run_for(5)
+    assert not any(row.state == "leased" for disk in lan.disks for row in disk.leases.values())
+
+
+EDITS = {
+    "range": replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),)),
+    "pool": replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:2000::/48"), 56),)),
+    "network": replace(SUBNET, network=prefix("2001:db8:2::/64"), interface="client0"),
+}
+
+
+@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("first", [0, 1])
+def test_an_edit_replaces_what_it_outdates_in_one_exchange(edit, first):
+    lan = Lan6()
+    before = booted(lan, 8)
+    for number in (first, 1 - first):
+        lan.edit(number, subnets6=(EDITS[edit],))
+        assert {len(client.renew()) for client in before} == {2}
+    changed = 1 if edit == "pool" else 0
+    for client, held in before.items():
+        assert client.held[changed] != held[changed]
+        assert client.held[1 - changed] == held[1 - changed]
+        assert client.renew() == client.held
+        assert not withdrawn(client.reply)
+    lan.run_for(5)
+    assert sum(row.state == "leased" for row in lan.disks[0].leases.values()) == 2 * len(before)
+
+
+@pytest.mark.parametrize(("old", "new"), [(56, 60), (60, 56)])
+@pytest.mark.parametrize("first", [0, 1])
+def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first):
+    def subnet(length):
+        return replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:1000::/52"), length),))
+
+    lan = Lan6(policy=Policy(subnets6=(subnet(old),)))
+    clients = [*booted(lan, 10, kinds=[PD])]
+    lan.edit(first, subnets6=(subnet(new),))
+    clients += [*booted(lan, 3, kinds=[PD], at=0), *booted(lan, 3, kinds=[PD], at=1)]
+    lan.edit(1 - first, subnets6=(subnet(new),))
+    lan.start(first)
+    clients += booted(lan, 20, kinds=[PD])
+    assert_disjoint(clients)
+    del clients[16:]
+    lan.run_for(LEASE_S / 2)
+    for client in clients:
+        client.renew()
+    lan.run_for(LEASE_S / 2 + 600)
+    assert {prefix(text).length for client in clients for text in client.renew() or client.boot()} == {new}
+    assert all(client.held for client in clients)
+    assert_disjoint(clients)
+
+
+def test_a_new_reservation_moves_its_host_and_the_present_address_can_be_reserved():
+    lan = Lan6()
+    stays, moves = lan.client(kinds=[NA]), lan.client(kinds=[NA])
+    held, _ = stays.boot(), moves.boot()
+    hosts = (
+        Reservation((stays.mac,), address6=address(held[0])),
+        Reservation((moves.mac,), address6=address("2001:db8:1::9")),
+    )
+    lan.edit(reservations=hosts)
+    lan.run_for(10)
+    assert stays.renew() == held
+    assert moves.renew() == ["2001:db8:1::9"]
+
+
+def test_ipv6_comes_and_goes_without_disturbing_ipv4():
+    lan = Lan6(policy=Policy())
+    clients = lan.arrive(5)
+    lan.edit(subnets6=(SUBNET,))
+    client = lan.client()
+    held = client.boot()
+    lan.edit(subnets6=())
+    lan.start(0)
+    assert lan.renew(clients) == {LEASE_S}
+    assert client.rebind() == []
+    lan.edit(subnets6=(SUBNET,))
+    assert client.rebind() == held
+    lan.feed(0, e.ClientLink6Down("client0"))
+    assert client.rebind() == held

@@ -1,0 +1,217 @@
+"""One server answers each DHCPv6 message as RFC 8415 18.3 says."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.core.clients.dhcp6.pool_choice import MAX_IAS_PER_CLIENT
+from ddhcp.core.policy import ClientClass, Policy, PrefixPool, Profile, Reservation, Subnet6
+from ddhcp.dhcp6 import Ia, IaLease, Message, Relay
+from ddhcp.dhcp6 import constants as c
+from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, ia, prefix, valid, withdrawn
+from support.virtual_lan import LEASE_S, mac
+
+SMALL = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::101"),))
+FAR = Subnet6(prefix("2001:db8:2::/64"))
+
+
+def server(*subnets, **policy):
+    return Lan6(1, policy=Policy(subnets6=subnets or (SUBNET,), **policy))
+
+
+def relay(link="2001:db8:2::1", **options):
+    codes = {"port": c.OPT_INTERFACE_ID, "mac": 79}
+    return [Relay(0, address(link), address("fe80::99"), {codes[name]: value for name, value in options.items()})]
+
+
+def test_a_client_gets_and_keeps_an_address_and_a_prefix():
+    client = server().client()
+    held = client.boot()
+    assert address(held[0]) in SUBNET.network
+    assert prefix(held[1]).length == 56
+    assert prefix(held[1]).first in SUBNET.prefix_pools[0].prefix
+    assert {(each.t1_s, each.t2_s) for each in client.reply.ias} == {(LEASE_S // 2, LEASE_S * 4 // 5)}
+    assert client.renew() == client.rebind() == client.boot() == held
+    assert client.valid_s == LEASE_S
+
+
+def test_the_reply_waits_for_the_rows_of_all_its_ias():
+    lan = server()
+    client = lan.client()
+    offered = client.send(c.SOLICIT)
+    request = Message(c.REQUEST, 1, {c.OPT_CLIENT_ID: client.duid, c.OPT_SERVER_ID: offered.server_id}, offered.ias)
+    effects = lan.feed(0, e.Dhcp6Received("client0", request.encode(), address("fe80::1"), 546, True))
+    (at,) = [at for at, each in enumerate(effects) if isinstance(each, f.SendDhcp6)]
+    assert sum(isinstance(each, f.SaveLease) for each in effects[:at]) == 2
+    assert (effects[at].durable, effects[at].binding) == (True, None)
+
+
+def test_configured_lifetimes_and_options_apply():
+    dns = address("2001:db8::53").to_bytes(16, "big")
+    options = {c.OPT_DNS_SERVERS: bytes(16) + dns, c.OPT_INFORMATION_REFRESH_TIME: b"\0\0\4\0", 59: b"http://x/"}
+    profile = Profile(
+        lease_time_s=4000, preferred_lifetime_s=3000, renewal_time_s=1000, rebinding_time_s=2000, options6=options
+    )
+    client = server(replace(SUBNET, profile=profile)).client(options={c.OPT_ORO: b"\0\x17\0\x20"})
+    client.boot()
+    assert {(x.t1_s, x.t2_s, y.preferred_s, y.valid_s) for x in client.reply.ias for y in x.leases} == {
+        (1000, 2000, 3000, 4000)
+    }
+    assert client.reply.options[c.OPT_DNS_SERVERS] == address("2001:db8:1::2").to_bytes(16, "big") + dns
+    assert not {59, c.OPT_INFORMATION_REFRESH_TIME} & client.reply.options.keys()
+    assert c.OPT_INFORMATION_REFRESH_TIME in client.send(c.INFORMATION_REQUEST, []).options
+
+
+def test_a_full_range_is_reported_inside_the_ia_and_a_release_frees_it():
+    lan = server(SMALL)
+    first, second, third = (lan.client() for _ in range(3))
+    assert {first.boot()[0], second.boot()[0]} == {"2001:db8:1::100", "2001:db8:1::101"}
+    advertise = third.send(c.SOLICIT)
+    assert [each.status for each in advertise.ias] == [c.STATUS_NO_ADDRS_AVAIL, None]
+    assert c.OPT_PREFERENCE not in advertise.options
+    answer = first.send(c.RELEASE)
+    assert (answer.status, answer.ias) == (c.STATUS_SUCCESS, [])
+    assert [each.status for each in first.send(c.RELEASE).ias] == [c.STATUS_NO_BINDING] * 2
+    assert third.boot()[0] == first.held[0]
+
+
+def test_nobody_releases_or_takes_the_lease_of_another():
+    lan = server()
+    holder, thief = lan.client(), lan.client()
+    held = holder.boot()
+    thief.server_id, thief.ias = holder.server_id, holder.ias
+    assert [each.status for each in thief.send(c.RELEASE).ias] == [c.STATUS_NO_BINDING] * 2
+    assert not set(valid(thief.send(c.REQUEST), NA)) & set(held)
+    assert len(thief.renew()) == 2
+    assert withdrawn(thief.reply) == held
+    assert holder.renew() == held
+
+
+def test_a_declined_address_is_withheld():
+    lan = server(SMALL)
+    client = lan.client(kinds=[NA])
+    declined = client.boot()
+    assert client.send(c.DECLINE).status == c.STATUS_SUCCESS
+    assert client.boot() not in ([], declined)
+    assert lan.client(kinds=[NA]).boot() == []
+
+
+@pytest.mark.parametrize(
+    ("named", "status"), [("2001:db8:1::5", c.STATUS_SUCCESS), ("2001:db8:2::5", c.STATUS_NOT_ON_LINK)]
+)
+def test_confirm_goes_by_the_prefix(named, status):
+    client = server(SUBNET, FAR).client()
+    assert client.send(c.CONFIRM, [ia(NA, named)]).status == status
+    assert client.send(c.CONFIRM, [ia(NA)]) is None
+
+
+def test_a_foreign_address_is_not_on_link_and_is_replaced_at_a_renewal():
+    client = server().client(kinds=[NA])
+    client.server_id, client.ias = client.send(c.SOLICIT).server_id, [ia(NA, "2001:db8:9::1")]
+    assert client.send(c.REQUEST).ias[0].status == c.STATUS_NOT_ON_LINK
+    assert address(client.renew()[0]) in SUBNET.network
+    assert withdrawn(client.reply) == ["2001:db8:9::1"]
+
+
+def test_an_empty_ia_in_a_rebind_keeps_its_prefix():
+    client = server().client()
+    held = client.boot()
+    assert valid(client.send(c.REBIND, [Ia(PD, 1)]), PD) == held[1:]
+
+
+def test_a_client_of_a_former_server_keeps_what_is_free():
+    client = server(SMALL).client()
+    client.ias = [ia(NA, "2001:db8:1::101"), ia(PD, "2001:db8:1012:3400::/56")]
+    assert client.rebind() == ["2001:db8:1::101", "2001:db8:1012:3400::/56"]
+
+
+def test_each_ia_gets_its_own_up_to_a_limit():
+    client = server().client()
+    client.ias = [Ia(PD, iaid) for iaid in range(MAX_IAS_PER_CLIENT)]
+    assert len(set(client.boot())) == MAX_IAS_PER_CLIENT
+    assert client.send(c.REQUEST, [Ia(PD, 99)]).ias[0].status == c.STATUS_NO_PREFIX_AVAIL
+    assert len(client.renew()) == MAX_IAS_PER_CLIENT
+
+
+@pytest.mark.parametrize(("hint", "length"), [(0, 56), (60, 60), (62, 60), (58, 56), (48, 56)])
+def test_a_length_hint_selects_the_pool(hint, length):
+    pools = (*SUBNET.prefix_pools, PrefixPool(prefix("2001:db8:2000::/48"), 60))
+    advertise = (
+        server(replace(SUBNET, prefix_pools=pools)).client().send(c.SOLICIT, [Ia(PD, 1, leases=[IaLease(0, hint)])])
+    )
+    assert advertise.ias[0].leases[0].length == length
+
+
+@pytest.mark.parametrize("is_enabled", [False, True])
+def test_rapid_commit_needs_the_setting(is_enabled):
+    answer = server(rapid_commit=is_enabled).client(options={c.OPT_RAPID_COMMIT: b""}).send(c.SOLICIT)
+    assert (answer.kind == c.REPLY, answer.rapid_commit, len(valid(answer, PD))) == (is_enabled, is_enabled, 1)
+
+
+def test_a_unicast_or_a_message_for_another_server_is_not_answered():
+    lan = server()
+    client = lan.client()
+    client.boot()
+    request = Message(c.RENEW, 1, {c.OPT_CLIENT_ID: client.duid, c.OPT_SERVER_ID: client.server_id}, client.ias)
+    effects = lan.feed(0, e.Dhcp6Received("client0", request.encode(), address(client.held[0]), 546, False))
+    assert not any(isinstance(each, f.SendDhcp6) for each in effects)
+    client.server_id = b"\0\4" + bytes(16)
+    assert client.renew() == []
+
+
+def test_a_relay_selects_the_subnet_and_can_be_restricted():
+    lan = server(SUBNET, FAR)
+    assert address(lan.client(kinds=[NA], relays=relay()).boot()[0]) in FAR.network
+    assert lan.client(relays=relay("2001:db8:3::1")).send(c.SOLICIT) is None
+    lan.edit(subnets6=(SUBNET, replace(FAR, relays=(prefix("2001:db8:3::1"),))))
+    assert lan.client(relays=relay()).send(c.SOLICIT) is None
+    assert address(lan.client(kinds=[NA], relays=relay("2001:db8:3::1")).boot()[0]) in FAR.network
+
+
+@pytest.mark.parametrize(
+    ("matched_by", "relays"),
+    [
+        ({"duids": (b"\0\4" + (1).to_bytes(16, "big"),)}, relay()),
+        ({"hardware_addresses": (mac(7),)}, relay(mac=b"\0\1" + mac(7))),
+        ({"circuit_ids": (b"port 7",)}, relay(port=b"port 7")),
+    ],
+)
+def test_a_reservation_gives_address_and_prefix(matched_by, relays):
+    host = Reservation(address6=address("2001:db8:2::7"), prefix6=prefix("2001:db8:7::/48"), **matched_by)
+    lan = server(SUBNET, FAR, reservations=(host,))
+    client = lan.client(relays=relays)
+    assert client.boot() == client.renew() == ["2001:db8:2::7", "2001:db8:7::/48"]
+    assert "2001:db8:2::7" not in lan.client(relays=relay()).boot()
+
+
+def test_a_host_keeps_its_reservation_under_a_new_duid_but_not_on_two_ias():
+    lan = server(reservations=(Reservation((mac(1),), address=0x0A000090, address6=address("2001:db8:1::7")),))
+    client = lan.client(kinds=[NA])
+    assert client.boot() == ["2001:db8:1::7"]
+    client.duid, client.ias = b"\0\2other", [Ia(NA, 1), Ia(NA, 2)]
+    held = client.boot()
+    assert held[0] == "2001:db8:1::7" != held[1]
+    assert client.renew() == held
+    assert lan.boot(1)
+    assert lan.held[1] == 0x0A000090
+
+
+def test_classes_and_the_deny_list_apply():
+    phones = ClientClass("phones", (b"phone",), ranges6=(addresses("2001:db8:1::a0", "2001:db8:1::af"),))
+    banned = ClientClass("banned", mac_prefixes=(mac(2),), deny=True)
+    lan = server(classes=(phones, banned), denied=frozenset([mac(3)]))
+    assert lan.client(options={16: bytes(4) + b"\0\7phone 1"}).boot()[0].startswith("2001:db8:1::a")
+    assert [len(lan.client().boot()) for _ in range(3)] == [0, 0, 2]
+
+
+def test_hooks_and_log_events_of_ipv4_do_not_meet_ipv6():
+    lan = server()
+    client = lan.client()
+    held = client.boot()
+    client.send(c.RELEASE)
+    calls = [arguments[:2] for _, arguments in lan.hooks if arguments[0] != "endlearning"]
+    assert calls == [(name, each) for name in ("lease6", "release6") for each in held]
+    assert not any("224." <= str(log.fields.get("address", ""))[:4] <= "255." for _, log in lan.logs)
+    assert not lan.logged("lease-granted")

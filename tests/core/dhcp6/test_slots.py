@@ -1,0 +1,71 @@
+"""IPv6 addresses and prefixes have slots on which all nodes agree."""
+
+import ipaddress
+import random
+from itertools import pairwise
+
+import pytest
+
+from ddhcp.core.ipv6.prefix import Prefix, address_text
+from ddhcp.core.ipv6.slots import slot_of
+from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.core.pool import FIRST_SLOT
+from support.dhcp6 import SUBNET, address, addresses, prefix
+
+
+def dynamic(policy):
+    slots = policy.slots
+    return [
+        slots.leased_at(slot) for spans in slots.dynamic for first, last in spans for slot in range(first, last + 1)
+    ]
+
+
+def test_addresses_are_written_as_the_standard_library_does():
+    rng = random.Random(1)
+    for _ in range(3000):
+        value = sum(rng.choice([0, 0, 1, 0x10, rng.getrandbits(16)]) << shift for shift in range(0, 128, 16))
+        assert address_text(value) == str(ipaddress.IPv6Address(value))
+
+
+def test_each_slot_of_many_subnets_stands_for_an_address_that_maps_back_to_it():
+    rng, subnets = random.Random(2), []
+    for number in range(300):
+        network = prefix(f"2001:db8:{number + 1:x}::/64")
+        ranges = (addresses(f"2001:db8:{number + 1:x}::100", f"2001:db8:{number + 1:x}::1ff"),) if number % 2 else ()
+        pool = PrefixPool(Prefix(address("2001:db9::") + (number << 80), 48), rng.choice([56, 60, 64]))
+        subnets.append(Subnet6(network, ranges=ranges, prefix_pools=(pool,)))
+    slots = Policy(subnets6=tuple(subnets)).slots
+    for run in slots.runs:
+        for slot in (run.first, run.last, rng.randint(run.first, run.last)):
+            assert FIRST_SLOT <= slot_of(*slots.leased_at(slot)) == slot < 1 << 32
+    sizes = [sum(last - first + 1 for first, last in spans) for spans in slots.dynamic[1:]]
+    assert min(sizes) >= 256 // 2, "coinciding slots leave no pool empty"
+
+
+def test_default_addresses_are_far_apart_and_in_the_subnet():
+    slots = Policy(subnets6=(SUBNET,)).slots
+    first = slots.dynamic[1][0][0]
+    found = sorted(slots.leased_at(first + offset)[0] for offset in range(1000))
+    assert all(each in SUBNET.network for each in found)
+    assert min(later - earlier for earlier, later in pairwise(found)) > 1 << 32
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "left"),
+    [
+        ("::", "::2", ["::1", "::2"]),
+        ("::200:5eff:fdff:ffff", "::200:5eff:fe00:1", ["::200:5eff:fdff:ffff"]),
+        ("::fdff:ffff:ffff:ff7f", "::fe00:0:0:0", ["::fdff:ffff:ffff:ff7f", "::fe00:0:0:0"]),
+    ],
+)
+def test_reserved_interface_identifiers_are_never_dynamic(first, last, left):
+    subnet = Subnet6(SUBNET.network, ranges=(addresses("2001:db8:1" + first, "2001:db8:1" + last),))
+    assert sorted(dynamic(Policy(subnets6=(subnet,)))) == [(address("2001:db8:1" + each), 128) for each in left]
+
+
+def test_no_delegated_prefix_overlaps_a_subnet_or_a_reserved_prefix():
+    subnet = Subnet6(SUBNET.network, prefix_pools=(PrefixPool(prefix("2001:db8:1::/52"), 56),), is_dynamic=False)
+    host = Reservation(duids=(b"duid",), prefix6=prefix("2001:db8:1:400::/54"))
+    found = [Prefix(*each) for each in dynamic(Policy(subnets6=(subnet,), reservations=(host,)))]
+    assert len(found) == 16 - 1 - 4
+    assert not any(each.overlaps(subnet.network) or each.overlaps(host.prefix6) for each in found)
