@@ -61,6 +61,8 @@ def calls_in(path: Path) -> Iterator[Call]:
         is_level = level is not None or (isinstance(node.args[0], ast.Name) and node.args[0].id == "level")
         if is_level and pattern is not None:
             yield Call(f"{path.name}:{node.lineno}", level, pattern, fields_of(node))
+            if name == "log_client":
+                yield Call(f"{path.name}:{node.lineno}", level, "dhcp6-" + pattern, fields_of(node))
 
 
 CALLS = [call for package in PACKAGES for path in sorted((SOURCE / package).rglob("*.py")) for call in calls_in(path)]

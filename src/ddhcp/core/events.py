@@ -160,12 +160,16 @@ class DhcpReceived:
 
 @dataclass(slots=True, frozen=True)
 class ClientLink6:
-    """A client interface with its MAC, its link-local address, and (address, prefix length) of its other IPv6 ones."""
+    """A client interface with its MAC, its link-local address, and (address, prefix length) of its other IPv6 ones.
+
+    ``answers_at``: those with a DNS server, which clients get unless another is configured.
+    """
 
     name: str
     mac: bytes
     link_local: int
     addresses: tuple[tuple[int, int], ...] = ()
+    answers_at: tuple[int, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)

@@ -180,7 +180,7 @@ class Reservation:
     ``deny``: the host is not served.
     ``name``: for display; defaults to the host name or first MAC.
     ``is_shared``: it comes from the swarm-wide list rather than the local configuration.
-    ``subnets``: where it applies; empty for all. ``classes``: classes assigned to the host.
+    ``subnets``, ``subnets6``: where it applies; both empty for all. ``classes``: classes assigned to the host.
     ``address6``, ``prefix6``: its fixed IPv6 address and delegated prefix.
     """
 
@@ -200,6 +200,7 @@ class Reservation:
     classes: tuple[str, ...] = ()
     address6: int | None = None
     prefix6: Prefix | None = None
+    subnets6: tuple[Prefix, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.name:
@@ -290,7 +291,7 @@ class ClientClass:
 
     ``ranges``, ``ranges6``: addresses that only members get, in preference to others.
     ``deny``: members are not served.
-    ``subnets``: where ``profile`` and ``deny`` apply; empty for all.
+    ``subnets``, ``subnets6``: where ``profile`` and ``deny`` apply; both empty for all.
     ``is_assigned``: reservations name this class, so it needs no criterion.
     """
 
@@ -310,6 +311,7 @@ class ClientClass:
     subnets: tuple[Network, ...] = ()
     is_assigned: bool = False
     ranges6: tuple[Range6, ...] = ()
+    subnets6: tuple[Prefix, ...] = ()
 
     @property
     def has_criteria(self) -> bool:

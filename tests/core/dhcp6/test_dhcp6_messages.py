@@ -7,7 +7,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.clients.dhcp6.pool_choice import MAX_IAS_PER_CLIENT
-from ddhcp.core.policy import ClientClass, Policy, PrefixPool, Profile, Reservation, Subnet6
+from ddhcp.core.policy import ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
 from ddhcp.dhcp6 import Ia, IaLease, Message, Relay
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, ia, prefix, valid, withdrawn
@@ -17,8 +17,8 @@ SMALL = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::101"),
 FAR = Subnet6(prefix("2001:db8:2::/64"))
 
 
-def server(*subnets, **policy):
-    return Lan6(1, policy=Policy(subnets6=subnets or (SUBNET,), **policy))
+def server(*subnets6, **policy):
+    return Lan6(1, policy=Policy(subnets6=subnets6 or (SUBNET,), **policy))
 
 
 def relay(link="2001:db8:2::1", **options):
@@ -215,3 +215,20 @@ def test_hooks_and_log_events_of_ipv4_do_not_meet_ipv6():
     assert calls == [(name, each) for name in ("lease6", "release6") for each in held]
     assert not any("224." <= str(log.fields.get("address", ""))[:4] <= "255." for _, log in lan.logs)
     assert not lan.logged("lease-granted")
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_separate_reservations_of_one_mac_do_not_shadow_each_other(order):
+    hosts = Reservation((mac(1),), address=0x0A000090), Reservation((mac(1),), prefix6=prefix("2001:db8:7::/48"))
+    lan = server(reservations=hosts[::order], subnets=(Subnet(Network(0x0A000000, 24)),))
+    assert lan.client().boot()[1] == "2001:db8:7::/48"
+    assert lan.boot(1)
+    assert lan.held[1] == 0x0A000090
+
+
+def test_a_class_can_be_limited_to_one_family():
+    everybody = ClientClass("all", mac_prefixes=(b"\2",), profile=Profile(lease_time_s=900), subnets6=(SUBNET.network,))
+    lan = server(classes=(everybody,))
+    client = lan.client()
+    client.boot()
+    assert (client.valid_s, lan.boot(1)) == (900, LEASE_S)

@@ -23,6 +23,7 @@ _LEASED: Final = 250
 _MAC: Final = 251
 _NEXT_HOP: Final = 252
 _RELAY: Final = 253
+_NETWORK: Final = 254
 _ADDRESS_SIZE: Final = 16
 
 
@@ -31,7 +32,8 @@ class Binding6:
     """What a lease record says about a DHCPv6 binding. Unknown parts are empty or 0.
 
     ``length``: 128 for an address, else that of the delegated prefix. ``next_hop``: the client's link-local address
-    or, if ``is_relayed``, the address of the relay agent next to this server.
+    or, if ``is_relayed``, the address of the relay agent next to this server. ``network``: the first address of a
+    subnet on the client's link.
     """
 
     address: int
@@ -43,6 +45,7 @@ class Binding6:
     is_relayed: bool
     interface_id: bytes
     remote_id: bytes
+    network: int = 0
 
     @property
     def is_prefix(self) -> bool:
@@ -74,11 +77,14 @@ def leased_field(address: int, length: int) -> bytes:
     return _field(_LEASED, (address << 8 | length).to_bytes(_ADDRESS_SIZE + 1, "big"))
 
 
-def client_fields(mac: bytes, next_hop: int, is_relayed: bool, interface_id: bytes, remote_id: bytes) -> bytes:
+def client_fields(
+    mac: bytes, next_hop: int, is_relayed: bool, interface_id: bytes, remote_id: bytes, network: int = 0
+) -> bytes:
     """Return the part of ``relay_info`` that says where the client is."""
     hop = _field(_RELAY if is_relayed else _NEXT_HOP, next_hop.to_bytes(_ADDRESS_SIZE, "big")) if next_hop else b""
     port = _field(RELAY_CIRCUIT_ID, interface_id[:MAX_PORT_ID]) + _field(RELAY_REMOTE_ID, remote_id[:MAX_PORT_ID])
-    return _field(_MAC, mac) + hop + port
+    link = _field(_NETWORK, network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0"))
+    return _field(_MAC, mac) + hop + port + link
 
 
 def read_binding(identity: bytes, relay_info: bytes) -> Binding6:
@@ -91,4 +97,5 @@ def read_binding(identity: bytes, relay_info: bytes) -> Binding6:
         int.from_bytes(identity[2:_DUID_AT], "big") if is_ia else 0, fields.get(_MAC, b""),
         int.from_bytes(hop[:_ADDRESS_SIZE], "big"), _RELAY in fields, fields.get(RELAY_CIRCUIT_ID, b""),
         fields.get(RELAY_REMOTE_ID, b""),
+        int.from_bytes(fields.get(_NETWORK, b"")[:_ADDRESS_SIZE].ljust(_ADDRESS_SIZE, b"\0"), "big"),
     )  # fmt: skip

@@ -10,6 +10,7 @@ from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
+ELSEWHERE = ScopeNumber(-1)  # the scope of a host whose addresses are all of the other family
 
 
 class _Identifiers:
@@ -55,6 +56,10 @@ class ReservationIndex:
         for number, each in enumerate(reservations):
             only = [scope_at(network.prefix) for network in each.subnets]
             scope = scope_at(each.address) if each.address is not None else None
+            if each.address is None and (each.address6 is not None or each.prefix6 is not None):
+                scope = ELSEWHERE
+            if each.address is None and each.subnets6 and not only:
+                continue
             for index, identifiers in (
                 (self._by_mac, each.hardware_addresses),
                 (self._by_client_id, each.client_ids),

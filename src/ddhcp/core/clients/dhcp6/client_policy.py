@@ -12,13 +12,13 @@ from ....dhcp6 import Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
 from ...events import ClientLink, ClientLink6
-from ...ipv6.prefix import BITS
+from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slot_plan import SlotPlan
 from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ..classification.client_classes import Classifier
-from ..classification.reservations import ReservationIndex
+from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
 THIS_SERVER: Final = 1  # in place of option 54
@@ -87,7 +87,6 @@ class Policies6(Component):
         if slots is not None:
             self._context.cover_lease(max(subnet.profile.lease_time_s or 0 for subnet in slots.subnets))
             if policy.reservations:
-                # The index prefers the host whose address is in the client's subnet, so it gets subnets as addresses.
                 hosts = [_located(host, slots) for host in policy.reservations]
                 self._hosts = ReservationIndex(hosts, ScopeNumber)
 
@@ -127,7 +126,11 @@ class Policies6(Component):
         slots = self._policy.slots
         assert slots is not None
         host = self._policy.reservations[number] if number is not None else None
-        classes = tuple(each for each in self._classes.named(memberships) if not each.subnets)
+        classes = tuple(
+            each
+            for each in self._classes.named(memberships)
+            if not (each.subnets or each.subnets6) or any(_is_among(slots.subnets[x], each.subnets6) for x in subnets)
+        )
         client = Client(link, subnets, host, denial(host, classes))
         for subnet in subnets:
             client.terms[subnet] = self._terms(link, slots.subnets[subnet], classes, host)
@@ -146,7 +149,10 @@ class Policies6(Component):
         layers += [host.profile] if host is not None else []
         options = {code: value for layer in layers for code, value in layer.options6.items()}
         if c.OPT_DNS_SERVERS in options:
-            options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], link, subnet)
+            own = _nearest([address for address, _ in link.addresses], subnet)
+            options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], own)
+        else:
+            options[c.OPT_DNS_SERVERS] = _nearest(list(link.answers_at), subnet)
         domain = self._context.config.options.get(c4.OPT_DOMAIN_NAME, b"")
         for layer in layers:
             domain = layer.options.get(c4.OPT_DOMAIN_NAME, domain)
@@ -183,9 +189,20 @@ class Policies6(Component):
 
 
 def _located(host: Reservation, slots: SlotPlan) -> Reservation:
-    """Return a reservation whose address is the position of its IPv6 subnet, or None."""
+    """Describe a host to the index, with the positions of IPv6 subnets in place of IPv4 addresses."""
     subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
-    return replace(host, address=subnet, subnets=())
+    if subnet is None and host.prefix6 is None and host.address is not None:
+        subnet = ELSEWHERE
+    only = [at for at, each in enumerate(slots.subnets) if _is_among(each, host.subnets6)] if host.subnets6 else []
+    is_nowhere = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None)) and not only
+    return replace(
+        host, address=subnet, subnets=tuple(map(Network, [len(slots.subnets)] if is_nowhere else only)), address6=None,
+        prefix6=None, subnets6=(),
+    )  # fmt: skip
+
+
+def _is_among(subnet: Subnet6, networks: tuple[Prefix, ...]) -> bool:
+    return any(subnet.network.first in each for each in networks)
 
 
 def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, int]:
@@ -201,10 +218,14 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
     return {kind: slot for kind, slot in found.items() if slots.reserved.get(slot) is host}
 
 
-def _with_own_address(servers: bytes, link: ClientLink6, subnet: Subnet6) -> bytes:
-    """Replace the unspecified address in a list of servers by this node's, preferably in the subnet."""
-    addresses = sorted((address for address, _ in link.addresses), key=lambda address: address not in subnet.network)
-    own = addresses[0].to_bytes(_ADDRESS_SIZE, "big") if addresses else b""
+def _nearest(addresses: list[int], subnet: Subnet6) -> bytes:
+    """Encode the first address in a subnet, else the first of all; b"" if there is none."""
+    found = [address for address in addresses if address in subnet.network] or addresses
+    return found[0].to_bytes(_ADDRESS_SIZE, "big") if found else b""
+
+
+def _with_own_address(servers: bytes, own: bytes) -> bytes:
+    """Replace the unspecified address in a list of servers by this node's."""
     entries = [servers[at : at + _ADDRESS_SIZE] for at in range(0, len(servers), _ADDRESS_SIZE)]
     return b"".join([entry if any(entry) else own for entry in entries])
 

@@ -111,8 +111,9 @@ class Server6(Component):
         is_routed = request.link_address != 0
         next_hop = request.relays[-1].peer_address if request.relays and not is_routed else transaction.event.source
         transaction.location = client_fields(
-            transaction.mac, next_hop, is_routed, port.get(c4.RELAY_CIRCUIT_ID, b""), port.get(c4.RELAY_REMOTE_ID, b"")
-        )
+            transaction.mac, next_hop, is_routed, port.get(c4.RELAY_CIRCUIT_ID, b""), port.get(c4.RELAY_REMOTE_ID, b""),
+            self._context.config.policy.subnets6[client.subnets[0]].network.first if client.subnets else 0,
+        )  # fmt: skip
         self.associations.note(transaction)
         reason = "denied" if transaction.mac in self._context.config.policy.denied else client.denied
         if reason:

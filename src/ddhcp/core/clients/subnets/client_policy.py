@@ -280,7 +280,9 @@ class PolicyResolver(Component):
     ) -> ClientPolicy:
         subnet = self._plan.subnet(scope)
         network = self._network(link, scope)
-        classes = tuple(x for x in classes if not x.subnets or any(network.prefix in each for each in x.subnets))
+        classes = tuple(
+            x for x in classes if not (x.subnets or x.subnets6) or any(network.prefix in each for each in x.subnets)
+        )
         layers = [self._policy.everyone]
         layers += [subnet.profile] if subnet is not None else []
         layers += [each.profile for each in classes]
