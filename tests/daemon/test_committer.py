@@ -155,6 +155,7 @@ def test_a_full_disk_withholds_answers_until_there_is_room(small_disk: Path, wri
     committer.close()
 
 
+@pytest.mark.slow
 def test_a_failing_commit_does_not_block_shutdown(tmp_path: Path, writer: type[Writer]) -> None:
     path = tmp_path / "leases.sqlite"
     committer = committing_to(path, writer)

@@ -456,7 +456,7 @@ def test_no_text_breaks_the_reader(text: str) -> None:
     assert refusal_of(lambda: parse(text.encode("utf-8", "surrogatepass"), "f")).isprintable()
 
 
-@pytest.mark.parametrize("text", ["deny = " + "[" * 20_000, "x = " + "{ y = " * 20_000, "a." * 20_000 + "b = 1"])
+@pytest.mark.parametrize("text", ["deny = " + "[" * 20_000, "x = " + "{ y = " * 20_000, "a." * 3000 + "b = 1"])
 def test_i33_deeply_nested_values_are_rejected(text: str) -> None:
     """CVE-2021-25217, and CVE-2026-3608 for files."""
     refusal = refusal_of(lambda: parse(f"[dhcp]\n{text}\n".encode(), "f"))

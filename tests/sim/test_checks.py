@@ -304,6 +304,7 @@ def test_mixed_swarms_serve_their_clients() -> None:
     assert report.unserved == 0
 
 
+@pytest.mark.slow
 def test_the_shrinker_removes_irrelevant_faults_and_clients() -> None:
     """Without a durable store a crash suffices, so all other faults and some clients are removed."""
     setup = SETUP.replaced(

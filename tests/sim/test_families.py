@@ -150,6 +150,7 @@ REGRESSIONS = {
 
 
 @pytest.mark.parametrize("name", REGRESSIONS)
+@pytest.mark.slow
 def test_a_seed_that_once_failed_passes(name: str) -> None:
     family, seed, fixed = REGRESSIONS[name]
     report, _ = Campaign(family, fixed).run(seed)

@@ -39,6 +39,7 @@ def pair(*faults: Fault, **changes: object) -> LanSimulation:
 
 
 @pytest.mark.parametrize("family", [family.name for family in LAN_FAMILIES])
+@pytest.mark.slow
 def test_every_invariant_holds(family: str) -> None:
     for seed in range(2):
         report, _ = Campaign(family, {"clients": 12}).run(seed)

@@ -21,6 +21,7 @@ from ddhcp.sim.simulation import Simulation, run
 PACKAGE = Path(ddhcp.__file__).parent
 
 
+@pytest.mark.slow
 def test_nodes_loaded_from_a_directory_give_the_same_trace() -> None:
     """The directory holds the current release, so the trace must be identical, even with crashes and VM pauses."""
     for family, seed in (("rush", 1), ("paused", 0)):
@@ -44,6 +45,7 @@ def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 
 
 @pytest.mark.parametrize(("family", "lease_s"), [("upgrade", 3600), ("update", 60)])
+@pytest.mark.slow
 def test_every_invariant_holds_in_a_rolling_upgrade(release: str, family: str, lease_s: int) -> None:
     fixed = {"older": release, "older_share": 1.0, "nodes": 3, "clients": 12, "lease_s": lease_s}
     report, _ = Campaign(family, fixed).run(0)
@@ -95,6 +97,7 @@ def roam_during_restarts(behaviour: Behaviour, **fixed: object):
 
 
 @pytest.mark.parametrize("behaviour", [ORDERLY, FORGETFUL], ids=["init-reboot", "discover"])
+@pytest.mark.slow
 def test_roaming_clients_keep_their_addresses_in_a_rolling_upgrade(release: str, behaviour: Behaviour) -> None:
     figures = roam_during_restarts(behaviour, older=release, older_share=1.0)
     assert figures.kept == figures.moved > 100

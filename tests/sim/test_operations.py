@@ -141,6 +141,7 @@ def test_a_client_of_a_mesh_that_waits_beside_free_addresses_is_reported() -> No
     assert "I14" in run(simulation).invariants()
 
 
+@pytest.mark.slow
 def test_every_invariant_holds_when_a_mesh_is_edited() -> None:
     for seed in range(2):
         report, _ = Campaign("mesh-edits").run(seed)

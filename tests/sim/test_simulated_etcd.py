@@ -13,6 +13,7 @@ LONG_PARTITIONS = {"fault_length": 10.0, "faults": ("partition",), "nodes": 4}
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow
 def test_every_invariant_holds(seed: int) -> None:
     report = run(Simulation(draw("sites", seed, {}), seed))
     assert report.violations == []
@@ -31,6 +32,7 @@ def test_a_stopping_node_hands_its_registered_block_to_a_peer() -> None:
     assert [lease.state for lease in leases if lease is not None] == ["leased"]
 
 
+@pytest.mark.slow
 def test_partitions_that_outlast_claims_cause_duplicates_only_without_etcd() -> None:
     seconds = {True: 0.0, False: 0.0}
     for seed in (3, 6):

@@ -25,6 +25,7 @@ def fill(swarm, clients, rounds):
 @pytest.mark.parametrize("has_former_member", [False, True])
 @pytest.mark.parametrize("idle_s", [5, LEASE_S + 40], ids=["leased", "empty"])
 @pytest.mark.parametrize("suspended", [(0, 2), (2, 3)], ids=str)
+@pytest.mark.slow
 def test_resumed_replicas_do_not_allocate_under_another_claim(suspended, idle_s, has_former_member, connected_s):
     """``connected_s``: a partition begins this long after the resume, in the middle of the first exchange."""
     swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1))

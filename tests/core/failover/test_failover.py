@@ -130,6 +130,7 @@ def test_a_lost_disk_is_refilled_and_survives_the_peers_death(a, b, is_empty):
 
 @either
 @pytest.mark.parametrize("is_empty", [True, False], ids=["empty", "snapshot"])
+@pytest.mark.slow
 def test_what_only_a_lost_disk_knew_is_waited_out(a, b, is_empty):
     """A new lease runs for the lead time, a renewal for the lease time."""
     lan = VirtualLan()
@@ -485,6 +486,7 @@ def test_a_reserved_host_that_boots_during_a_resynchronisation_is_offered_its_ad
 
 
 @pytest.mark.parametrize("servers", [2, 3])
+@pytest.mark.slow
 def test_a_long_lease_expires_although_a_restart_made_its_replicas_differ(servers):
     week_s = 7 * 86400
     lan = VirtualLan(servers, lease_time_s=week_s, heartbeat_s=3600)

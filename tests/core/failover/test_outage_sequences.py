@@ -45,6 +45,7 @@ def end(lan, outage, server, snapshot):
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow
 def test_clients_keep_their_leases_and_every_address_returns_to_the_pool(seed):
     rng = random.Random(seed)
     servers, lease_s = rng.choice((2, 2, 3)), rng.choice((3600, 43200, 604800))

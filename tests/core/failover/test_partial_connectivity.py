@@ -14,6 +14,7 @@ MAX_PACKETS = 20_000  # per server and run; a loop sends that many within a minu
 
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("peer_down_after_s", [None, NEVER], ids=["timer", "never"])
+@pytest.mark.slow
 def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_down_after_s):
     rng = random.Random(seed)
     servers = range(rng.choice((2, 3, 3, 4)))

@@ -360,6 +360,7 @@ def test_restarts_of_the_survivor_do_not_reset_the_timer(lan, a, lease_s, crashe
 
 @every_setup
 @pytest.mark.parametrize("gap_s", [0.0005, 0.3, 1.5])
+@pytest.mark.slow
 def test_quick_restarts_of_three_in_turn_are_no_data_loss(lan, a, gap_s):
     staying = lan.arrive(6)
     for turn in range(9):

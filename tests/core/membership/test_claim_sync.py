@@ -64,6 +64,7 @@ def test_without_sync_a_node_waits_for_claim_refreshes() -> None:
     assert not known(swarm, 9) >= others
 
 
+@pytest.mark.slow
 def test_many_newcomers_at_once_cost_a_few_packets_each() -> None:
     """Half the swarm reboots; traffic must not grow with joiners times owners."""
     count = 40

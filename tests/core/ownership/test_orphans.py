@@ -451,6 +451,7 @@ def test_an_empty_block_of_a_reachable_owner_is_not_adopted() -> None:
     assert swarm.nodes[1].statistics().get("swarm.blocks_adopted", 0) == 0
 
 
+@pytest.mark.slow
 def test_an_adopter_does_not_allocate_before_the_former_owner_consents() -> None:
     """In a large swarm that loses multicasts, the owner misses the adoption."""
     pool = Pool(0x0A000000, 24, 4)

@@ -98,6 +98,7 @@ def test_healing_during_an_inquiry_causes_no_duplicate_claims(seed: int, partiti
 
 
 @pytest.mark.parametrize(("seed", "partition_at_s"), list(enumerate([0.2, 0.5, 0.8, 1.1, 1.7, 2.3])))
+@pytest.mark.slow
 def test_a_partition_during_an_inquiry_causes_no_duplicate_addresses(seed: int, partition_at_s: float) -> None:
     """A node avoids an inquired block of its own share, because the other side may now own it."""
     swarm = small_swarm(26, seed, settles_s=20)
@@ -119,6 +120,7 @@ def test_a_partition_during_an_inquiry_causes_no_duplicate_addresses(seed: int, 
 
 
 @pytest.mark.parametrize(("seed", "loses_multicasts"), [(0, False), (1, False), (2, True), (3, True)])
+@pytest.mark.slow
 def test_a_node_whose_messages_are_lost_causes_no_duplicate_addresses(seed: int, loses_multicasts: bool) -> None:
     """On a one-way link, the node sees no peer as missing."""
     swarm = small_swarm(26, seed, settles_s=20)

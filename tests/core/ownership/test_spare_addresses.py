@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core.ownership.spare_addresses import BACKOFF_RESET_S, SpareAddresses
 from ddhcp.core.state.component import State
@@ -114,6 +116,7 @@ def test_failed_spare_claims_back_off_unless_a_client_waits() -> None:
     assert supply.retry_at - now < 2
 
 
+@pytest.mark.slow
 def test_spares_outside_the_own_share_are_claimed_despite_a_missing_node() -> None:
     """Only the block's arbiters need to consent."""
     count, without_share = 36, 4  # node 4's share of this small pool is empty
