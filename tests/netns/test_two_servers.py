@@ -125,6 +125,7 @@ def test_leases_survive_a_crash_of_both_servers(lan: Lan, tmp_path: Path) -> Non
     assert not lost(clients)
 
 
+@pytest.mark.slow
 def test_leases_survive_a_rolling_pool_change(lan: Lan, tmp_path: Path) -> None:
     stores = [("--store", str(tmp_path / f"{realm}.sqlite")) for realm in (0, 1)]
     for realm in (0, 1):
@@ -177,7 +178,7 @@ def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Pa
             for number, client in enumerate(known, 1)
         )
     )
-    start_both(lan, "-F", str(path))
+    start_both(lan, "-F", str(path), "-s", str(len(plain)))  # neither must wait for a claim
     lan.lease(plain)
     assert sum(counters(lan, "dhcp.send_offer")) == len(plain)
     assert all(counters(lan, "dhcp.send_offer")), "the load is shared"

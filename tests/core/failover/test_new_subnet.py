@@ -1,6 +1,7 @@
 """Each server of a pair gets its share of a small range that a reload adds, and so can serve it alone."""
 
 from dataclasses import replace
+from itertools import dropwhile
 
 import pytest
 
@@ -8,6 +9,7 @@ from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
+from ddhcp.sim.disk import Disk
 from support.virtual_lan import VirtualLan
 
 FIRST = Subnet(Network(0x0A000000, 24))
@@ -72,3 +74,17 @@ def test_a_delayed_message_does_not_make_a_partner_forget_the_new_subnet(late):
             lan.feed(1 - late, e.SwarmReceived(effect.data, lan.addresses[late], isinstance(effect, f.SendMulticast)))
             lan.run_for(1)
             assert len(lan.nodes[1 - late].subnets.views(lan.now)[-1].servers) == 2
+
+
+def test_a_server_that_claims_for_its_partner_keeps_its_spare_addresses():
+    """The shares of unclaimed blocks are uneven, and a client must not wait while one server makes up for that."""
+    for bits in range(20, 24):
+        lan = VirtualLan(pool=Pool(0x0A000000, bits, 32), spare_leases=4, learning_phase=False)
+        for number in (0, 1):
+            lan.restart(number, Disk())
+        free = [[], []]
+        for _ in range(300):
+            lan.run_for(0.1)
+            for number, node in enumerate(lan.nodes):
+                free[number].append(node.subnets.free_here())
+        assert all(min(dropwhile(lambda count: count < 4, each)) >= 4 for each in free)

@@ -111,8 +111,8 @@ class AddressBalancer(Component):
         for scope in self._leases.plan.scope_numbers:
             heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
             free = self._leases.free_in_scope(scope)
-            for peer in heirs:
-                if count := (free - math.ceil(free / KEPT_SHARE)) // len(heirs):
+            for position, peer in enumerate(heirs):  # the last ones get the remainder
+                if count := (free - math.ceil(free / KEPT_SHARE) + position) // len(heirs):
                     self._pass(scope, peer, count, now)
 
     def _balance(self, scope: ScopeNumber, partners: list[Peer], now: float) -> None:
@@ -134,8 +134,10 @@ class AddressBalancer(Component):
             if theirs and now < peer.transferred_at + RETRY_S:
                 self._retry_later(scope, now)
                 continue
-            lacking = count - leases.free_in_scope(scope)
-            passed = self._pass(scope, peer, count, now)
+            # Its own clients would wait for the claim of its other blocks if this node passed on its spare addresses.
+            at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))
+            lacking = count - at_hand
+            passed = self._pass(scope, peer, min(count, at_hand), now) if at_hand else 0
             if lacking > 0 and not any(scope in leases.plan.scopes_in(index) for index in self._table.claiming):
                 for index in claimable[: math.ceil(lacking / self._context.pool.block_size)]:
                     self._claimer.want_if_available(index, now)
