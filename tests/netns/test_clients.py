@@ -164,6 +164,7 @@ def block_unicast_renewals(mesh: Mesh, client: int) -> None:
         subprocess.run(["nft", rules.replace("hook output", "hook input")], check=True)
 
 
+@pytest.mark.slow
 def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
@@ -227,6 +228,7 @@ def test_release_frees_the_address(make_mesh: Callable[[int], Mesh], program: Pr
 
 
 @pytest.mark.parametrize("home_stopped", [False, True], ids=["home-alive", "home-stopped"])
+@pytest.mark.slow
 def test_clients_keep_their_address_through_a_move_and_back(
     make_mesh: Callable[[int], Mesh], home_stopped: bool
 ) -> None:
@@ -290,6 +292,7 @@ def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[in
 
 
 @every_program
+@pytest.mark.slow
 def test_the_roam_command_reports_the_kept_address(
     make_mesh: Callable[[int], Mesh], program: Program, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -73,6 +73,7 @@ def startup_error(mesh: Mesh, *arguments: str, prefix: tuple[str, ...] = (), rea
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
 )
+@pytest.mark.slow
 def test_bad_input_gets_one_line_and_status_2(
     make_mesh: Callable[[int], Mesh], arguments: tuple[str, ...], part: str
 ) -> None:
@@ -245,6 +246,7 @@ def test_the_control_socket_is_for_its_owner_only(make_mesh: Callable[[int], Mes
         ('network = "10.9.0.0/24"\n[dhcp]\nrelays = ["10.9.0.1"]', False),
     ],
 )
+@pytest.mark.slow
 def test_a_pool_outside_the_client_network_logs_a_warning(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, settings: str, warns: bool
 ) -> None:

@@ -152,6 +152,7 @@ def test_the_daemon_recovers_from_a_read_only_disk(site: Site) -> None:
     assert_recovered(site)
 
 
+@pytest.mark.slow
 def test_the_daemon_recovers_from_a_locked_database(site: Site) -> None:
     with contextlib.closing(sqlite3.connect(site.disk / "leases.sqlite", isolation_level=None)) as intruder:
         intruder.execute("begin immediate")
@@ -175,6 +176,7 @@ def replace(path: Path) -> None:
 
 
 @pytest.mark.parametrize("damage", [delete, replace])
+@pytest.mark.slow
 def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[Path], None]) -> None:
     path = site.disk / "leases.sqlite"
     damage(path)

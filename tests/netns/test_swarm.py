@@ -56,6 +56,7 @@ def test_a_client_keeps_its_address_when_its_owner_is_killed(
     assert counter(mesh, 1, "swarm.renewals_from_replica") >= 1
 
 
+@pytest.mark.slow
 def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:

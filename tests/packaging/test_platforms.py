@@ -157,6 +157,7 @@ def test_a_port_that_cannot_be_shared_is_refused_with_advice(other: str, tmp_pat
     assert re.search("port 67 is taken.*bind-dynamic", result.stderr)
 
 
+@pytest.mark.slow
 def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) -> None:
     files = ROOT / "packaging" / "container"
     service = yaml.safe_load((files / "compose.yaml").read_text())["services"]["ddhcp"]

@@ -119,6 +119,7 @@ STEPS = [
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(("owner", "step"), STEPS, ids=[name for _, name in STEPS])
 @pytest.mark.parametrize("rebuilt", [False, True], ids=["stopped", "rebuilt"])
+@pytest.mark.slow
 def test_setup_recovers_from_a_kill_at_any_step(
     net: Network, monkeypatch: pytest.MonkeyPatch, owner: object, step: str, after: bool, rebuilt: bool
 ) -> None:
@@ -291,6 +292,7 @@ def test_each_node_gets_its_own_runtime_directory(net: Network) -> None:
         (("ctl", "5", "-b"), 1, "there is no realm 5"),
     ],
 )
+@pytest.mark.slow
 def test_invalid_arguments_get_a_one_line_error(
     net: Network, arguments: tuple[str, ...], status: int, message: str
 ) -> None:
