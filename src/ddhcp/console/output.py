@@ -5,7 +5,10 @@ from __future__ import annotations
 import os
 import select
 import sys
+import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 EXIT_BROKEN_PIPE = 128 + 13  # the shell's exit status for SIGPIPE
 PROGRESS_S = 2.0  # update interval on a terminal
@@ -52,3 +55,22 @@ class Progress:
         if self._width:
             print("\r" + " " * self._width + "\r", end="", file=sys.stderr, flush=True)
             self._width = 0
+
+
+@contextmanager
+def showing_wait(text: str) -> Iterator[None]:
+    """Show ``text`` and the elapsed time as progress, while the caller waits for work whose end is unknown."""
+    progress, began, is_over = Progress(is_quiet=False), time.monotonic(), threading.Event()
+
+    def tick() -> None:
+        while not is_over.wait(PROGRESS_S / 4):
+            progress.update(f"{text}: {time.monotonic() - began:.0f} s")
+
+    ticker = threading.Thread(target=tick, daemon=True)
+    ticker.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        ticker.join()
+        progress.clear()

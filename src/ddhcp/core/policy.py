@@ -520,20 +520,7 @@ class Policy:
         for each6 in self.subnets6:
             names6 = [*each6.only, *(name for pool in each6.prefix_pools for name in pool.only)]
             _require_known(f"subnet {each6.name}", names6, known)
-        for host in self.reservations:
-            _require_known(f"host {host.name}", host.classes, known)
-        _require_unique("reserved address", (dotted(r.address) for r in self.reservations if r.address is not None))
-        places = self._places()
-        for what, field_name in (
-            ("hardware address", "hardware_addresses"),
-            ("client identifier", "client_ids"),
-            ("DUID", "duids"),
-            ("circuit and remote id", "ports"),
-        ):
-            values = (value.hex(":") + where for r, where in places for value in getattr(r, field_name))
-            _require_unique(f"{what} of two hosts,", values)
-        names = (name.lower().decode(errors="replace") + where for r, where in places for name in r.hostnames)
-        _require_unique("host name", names)
+        self._check_reservations(known)
         object.__setattr__(self, "slots", self._lay_out() if self.subnets6 else None)
 
     def _lay_out(self) -> SlotPlan:
@@ -541,11 +528,34 @@ class Policy:
 
         return SlotPlan(self)
 
-    def _places(self) -> list[tuple[Reservation, str]]:
+    def _check_reservations(self, known_classes: Set[str]) -> None:
+        hosts = self.reservations
+        for host in hosts:
+            if host.classes:
+                _require_known(f"host {host.name}", host.classes, known_classes)
+        addresses = [host.address for host in hosts if host.address is not None]
+        if len(set(addresses)) < len(addresses):
+            _require_unique("reserved address", map(dotted, addresses))
+        for what, field_name in (
+            ("hardware address", "hardware_addresses"),
+            ("client identifier", "client_ids"),
+            ("DUID", "duids"),
+            ("circuit and remote id", "ports"),
+        ):
+            identifiers = [value for host in hosts for value in getattr(host, field_name)]
+            if len(set(identifiers)) < len(identifiers):  # only then do the subnets matter
+                values = (
+                    value.hex(":") + where for r, where in self._places(hosts) for value in getattr(r, field_name)
+                )
+                _require_unique(f"{what} of two hosts,", values)
+        called = self._places([host for host in hosts if host.hostnames])
+        _require_unique("host name", (x.lower().decode(errors="replace") + at for r, at in called for x in r.hostnames))
+
+    def _places(self, hosts: Sequence[Reservation]) -> list[tuple[Reservation, str]]:
         """Pair each reservation with a label of the subnet in which its identifiers must be unique."""
         subnet_at = finder([subnet.network for subnet in self.subnets])
         found: list[tuple[Reservation, str]] = []
-        for reservation in self.reservations:
+        for reservation in hosts:
             number = subnet_at(reservation.address) if reservation.address is not None else None
             networks = (self.subnets[number].network,) if number is not None else reservation.subnets
             places = [f" in subnet {network}" for network in networks]
@@ -596,11 +606,13 @@ class Policy:
         for number, host in enumerate(self.reservations):
             if host.address is None:
                 continue
-            network, where = network_at(host.address), f"host {host.name}: {dotted(host.address)}"
+            network, reason = network_at(host.address) if links is not None else None, ""
             if not is_host_address(host.address) or (network is None and links is not None):
-                yield "reservations", number, f"{where} is in no subnet; correct it or add a [[subnet]]"
-            elif network is not None and links is not None and host.address in (network.prefix, network.last):
-                yield "reservations", number, f"{where} is the network or broadcast address of {network}"
+                reason = "is in no subnet; correct it or add a [[subnet]]"
+            elif network is not None and host.address in (network.prefix, network.last):
+                reason = f"is the network or broadcast address of {network}"
+            if reason:
+                yield "reservations", number, f"host {host.name}: {dotted(host.address)} {reason}"
         yield from self._subnet_misfits()
         ranges = [("classes", at, f"class {x.name}: ", each) for at, x in enumerate(self.classes) for each in x.ranges]
         for table, number, who, addresses in (*ranges, *(("ranges", 0, "", each) for each in self.ranges)):

@@ -75,7 +75,8 @@ class Pool:
         if self.block_size > addresses:
             raise PoolError(f"a block of {self.block_size} addresses is larger than the pool of {addresses}")
         home, mask = AddressSet([(self.prefix, self.prefix + addresses - 1)]), self.block_size - 1
-        more = merge_spans([gap for first, last in self.more for gap in home.gaps(first & ~mask, last | mask)])
+        blocks = merge_spans({(first & ~mask, last | mask) for first, last in self.more})
+        more = tuple(gap for first, last in blocks for gap in home.gaps(first, last))
         total = addresses + sum(last - first + 1 for first, last in more)
         object.__setattr__(self, "more", more)
         object.__setattr__(self, "address_count", total)

@@ -39,18 +39,21 @@ class ClientLookup:
     @cached_property
     def reservations(self) -> list[Object]:
         """The client's host reservations, including those from the shared configuration that this node overrides."""
-        found = self._daemon.reservations()
+        found = self._daemon.reservations(self._subject)
         rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
-    @cached_property
-    def _all_leases(self) -> list[Object]:
-        self._nodes = query_all_nodes(self._daemon)
-        return list(self._daemon.rows("leases", "leases", everywhere=True))
+    def _leases(self, subject: str) -> list[Object]:
+        """Return at least the leases of all nodes that have the client's address, or else this MAC address or name."""
+        self._nodes = self._nodes or query_all_nodes(self._daemon)
+        if subject == self.address:
+            return list(self._daemon.ask("leases", everywhere=True, after=subject, limit=1)["leases"])
+        return list(self._daemon.clients_about(subject))
 
     def addresses_of(self, macs: list[str]) -> list[tuple[str, str]]:
         """Return address and MAC address of each active lease of these devices."""
-        return [(x["address"], x["mac"]) for x in self._all_leases if x["state"] == "leased" and x["mac"] in macs]
+        rows = (row for mac in macs for row in self._leases(mac) if row["mac"] == mac)
+        return [(row["address"], row["mac"]) for row in rows if row["state"] == "leased"]
 
     def macs(self, *, prefer_reservation: bool = False) -> list[str]:
         """Return the MAC addresses of the one matching device. Raises :class:`CtlError` for none or several.
@@ -77,7 +80,8 @@ class ClientLookup:
         devices: dict[tuple[str, ...], str | None]
         devices = {tuple(row["macs"]): row["address"] for row in self.reservations if row["macs"]}
         if not devices or (self.address and not prefer_reservation):
-            rows = [row for row in self._all_leases if self._matches(row["address"], [], row["hostname"])]
+            leases = self._leases(self.address or self._subject)
+            rows = [row for row in leases if self._matches(row["address"], [], row["hostname"])]
             active: dict[tuple[str, ...], str | None]
             active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
             devices = active or devices or {(row["mac"],): row["address"] for row in rows}

@@ -229,7 +229,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:
-            clients = daemon.rows("leases", "leases", everywhere=True)
+            clients = daemon.clients_about(found["mac"])
         found = with_location(found, filter(about(found), map(with_vendor, clients)))
         if nodes is not None and not found["clients"]:
             warn_missing(nodes)
@@ -247,7 +247,7 @@ def _request_explanation(daemon: Daemon, subject: str) -> Object:
         raise
     except CtlError as refusal:
         query_all_nodes(daemon)
-        called = list(filter(name_filter(subject), daemon.rows("leases", "leases", everywhere=True)))
+        called = list(filter(name_filter(subject), daemon.clients_about(subject)))
         try:
             address = address_of(subject, called)
         except ValueError as error:

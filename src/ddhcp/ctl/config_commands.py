@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
+from ..console.output import showing_wait
 from ..control_protocol.protocol import MAX_REQUEST
 from .change_report import MAX_CHANGES, confirmations, difference, log_entry, overrides, print_lines, summary
 from .connection import CtlError
@@ -27,7 +28,8 @@ def read_input(name: str) -> bytes:
 
 def change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
     """Send a configuration change and print its diff and the nodes that confirmed it."""
-    reply = daemon.ask(command, dry_run=options.dry_run, **arguments)
+    with showing_wait("Checking the change" if options.dry_run else "Applying the change on all nodes"):
+        reply = daemon.ask(command, dry_run=options.dry_run, **arguments)
     if options.json:
         return reply
     print_lines(*difference(reply, None if options.dry_run else MAX_CHANGES))

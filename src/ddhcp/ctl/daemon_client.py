@@ -62,11 +62,19 @@ class Daemon:
             if after is None:
                 return
 
-    def reservations(self) -> Object:
-        """Fetch all host reservations from the daemon, page by page."""
-        found = self.ask("reservations")
+    def clients_about(self, subject: str) -> Iterator[Object]:
+        """Yield the clients with this MAC address or host name from the last query. Older daemons yield all."""
+        after: str | None = "0.0.0.1"  # a list from address 0 would query the peers
+        while after is not None:
+            answer = self.ask("leases", everywhere=True, about=subject, after=after, limit=MAX_PAGE_SIZE)
+            yield from answer["leases"]
+            after = answer.get("next")
+
+    def reservations(self, about: str | None = None) -> Object:
+        """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
+        found = self.ask("reservations", about=about)
         while (following := found.pop("next", None)) is not None:
-            page = self.ask("reservations", skip=following)
+            page = self.ask("reservations", skip=following, about=about)
             found |= page | {name: found[name] + page[name] for name in ("hosts", "shared", "denied") if name in page}
         return found
 

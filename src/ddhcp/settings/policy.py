@@ -20,6 +20,7 @@ from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
 
 T = TypeVar("T")
+_Result = tuple[core.Policy | None, list[Problem]]
 
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
@@ -47,12 +48,27 @@ class _BuiltReservations:
         return build
 
 
+class _LastPolicy:
+    """Keeps the last result, since settings are first validated and then built."""
+
+    def __init__(self) -> None:
+        self._last: tuple[object, _Result] | None = None
+
+    def read(self, settings: Settings) -> _Result:
+        """Return the policy of ``settings``, or their problems."""
+        content, last = (dict(settings.given), dict(settings.entries)), self._last
+        if last is None or last[0] != content:
+            last = self._last = content, _read(settings)
+        return last[1]
+
+
 _BUILT = _BuiltReservations()
+_LAST = _LastPolicy()
 
 
 def make_policy(settings: Settings) -> core.Policy:
     """Build the DHCP policy. Raises :class:`~ddhcp.core.errors.ConfigError` for invalid settings."""
-    policy, problems = _read(settings)
+    policy, problems = _LAST.read(settings)
     if policy is None:
         raise ConfigError(str(problems[0]))
     return policy
@@ -60,7 +76,7 @@ def make_policy(settings: Settings) -> core.Policy:
 
 def policy_problems(settings: Settings) -> list[Problem]:
     """Validate the DHCP policy, attributing each error to its TOML table."""
-    return _read(settings)[1]
+    return list(_LAST.read(settings)[1])
 
 
 def pool_problems(
@@ -81,7 +97,7 @@ def pool_problems(
     ]
 
 
-def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
+def _read(settings: Settings) -> _Result:
     problems: list[Problem] = []
 
     def all_of(entries: Entries, make: Callable[[Entry], T]) -> tuple[T, ...]:
@@ -180,9 +196,8 @@ def _duplicates(settings: Settings) -> list[Problem]:
     for entries, setting in unique:
         seen: dict[object, Entry] = {}
         name = setting.name
-        for entry in settings.all_of(entries):
-            if not (given := entry.values.get(name)):
-                continue
+        having = [(entry, given) for entry in settings.all_of(entries) if (given := entry.values.get(name))]
+        for entry, given in having if _may_repeat([given for _, given in having]) else ():
             for subnet, value in product(subnets_of(entry), given) if isinstance(given, tuple) else [(None, given)]:
                 key = (subnet, value.lower() if isinstance(value, str) and setting is dhcp.HOST_CALLED else value)
                 other = seen.setdefault(key, entry)
@@ -192,6 +207,12 @@ def _duplicates(settings: Settings) -> list[Problem]:
                     problems.append(Problem(reason, (*entry.place, setting.name)))
                     break
     return problems
+
+
+def _may_repeat(given: list[object]) -> bool:
+    """Return whether any value occurs twice in any subnets and in any case, which is quick to rule out."""
+    values = [value for each in given for value in (each if isinstance(each, tuple) else (each,))]
+    return len({value.lower() if isinstance(value, str) else value for value in values}) < len(values)
 
 
 def _unknown_classes(settings: Settings) -> list[Problem]:

@@ -33,16 +33,15 @@ class Setting(Generic[T_co]):
     flag_help: str = ""
     reloadable: bool = False
     merges: bool = False
+    name: str = field(init=False, repr=False)  # the TOML key within its table
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "name", self.key.rpartition(".")[2])
 
     @property
     def table(self) -> str:
         """The setting's TOML table, or "" at the top level."""
         return self.key.rpartition(".")[0]
-
-    @property
-    def name(self) -> str:
-        """The setting's TOML key within its table."""
-        return self.key.rpartition(".")[2]
 
     @property
     def place(self) -> tuple[str, ...]:
@@ -64,7 +63,7 @@ class Entry:
 
     def get(self, setting: Setting[T]) -> T:
         """Return the value of ``setting`` in this reservation, class or subnet, or the default."""
-        return cast(T, self.values.get(setting.name, setting.default))
+        return self.values.get(setting.name, setting.default)  # type: ignore[return-value]
 
     def has(self, setting: Setting[T]) -> bool:
         """Return whether this reservation, class or subnet sets ``setting``."""

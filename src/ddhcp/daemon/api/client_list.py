@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
+from collections.abc import Callable
 from typing import Final
 
 from ...core import Node, Pool, dotted
 from ...core.records import StoredLease
 from ...core.views import Sighting
+from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..runtime.deferred import Deferred
 from .lease_list import LeaseList
-from .rows import address_text, lease_row
+from .rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 
 MAX_NAMED: Final = 200  # unresponsive nodes listed by name
 
@@ -38,10 +40,11 @@ class ClientList:
             return self.page(0, limit, now, count_only=count_only)
         return asked.map(lambda at: self.page(0, limit, at, count_only=count_only))
 
-    def page(self, first: int, limit: int, now: float, *, count_only: bool) -> Row:
+    def page(self, first: int, limit: int, now: float, *, count_only: bool, about: str = "") -> Row:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
         ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
+        ``about``: return only the clients of the page that have this MAC address or host name, which is as fast.
         """
         leases, following = self._node.inspect.leases(first, limit)
         found = self._lease_query.result
@@ -64,12 +67,26 @@ class ClientList:
         addresses = sorted(address for address in chosen if not ends or address < min(ends))
         ends += addresses[limit : limit + 1]
         shown = addresses[:limit]
+        if about:
+            is_wanted = self._matcher(about)
+            shown = [address for address in shown if is_wanted(chosen[address])]
         return {
             **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": dotted(min(ends)) if ends else None,
             "nodes": self._nodes(),
         }
+
+    def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
+        mac, wanted, names = read_mac(subject), subject.strip().lower(), self._leases.names()
+
+        def matches(client: StoredLease | ReportedLease) -> bool:
+            if mac is not None:
+                return (client.chaddr if isinstance(client, StoredLease) else client.client.mac)[:ETHERNET_SIZE] == mac
+            name = names.of(client) if isinstance(client, StoredLease) else client.client.name
+            return (hostname_text(name) or "").lower() == wanted
+
+        return matches
 
     def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the local replicas of running leases, and the next cursor.

@@ -350,7 +350,8 @@ class Api:
                 raise RequestError('"everywhere" returns all leases and takes no filter')
             clients, now, count_only = self.clients, self._clock(), bool_argument(arguments, "count")
             if first:
-                return clients.page(first, limit, now, count_only=count_only)
+                about = string_argument(arguments, "about", MAX_SEARCH)
+                return clients.page(first, limit, now, count_only=count_only, about=about)
             return clients.first_page(limit, now, count_only=count_only)
         search = string_argument(arguments, "search", MAX_SEARCH)
         state = string_argument(arguments, "state", MAX_SEARCH)
@@ -433,10 +434,14 @@ class Api:
         self._runtime_options.clear()
 
     def _reservations(self, arguments: Arguments) -> Answer:
-        """Return a page of reservations and addresses excluded by the operator."""
-        hosts, skip = self._node.reservations(), int_argument(arguments, "skip", 0, MAX_NUMBER)
+        """Return a page of reservations and addresses excluded by the operator.
+
+        ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
+        """
+        skip, about = int_argument(arguments, "skip", 0, MAX_NUMBER), string_argument(arguments, "about", MAX_SEARCH)
+        hosts = self._hosts.about(about) if about else self._node.reservations()
         end = skip + MAX_PAGE
-        shared, denied = self._hosts.rows(skip), self._hosts.denied(skip)
+        shared, denied = self._hosts.rows(skip, only_inactive=bool(about)), self._hosts.denied(skip)
         return {
             "hosts": [reservation_row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
 from ...core import Node, dotted
+from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
+from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
 from ..shared_config import labels
 from ..shared_config.entries import DENY, RESERVATION, reserved_address, try_parse
@@ -27,10 +30,23 @@ class ReservationList:
         self._manager = manager
         self._recent = recent
 
-    def rows(self, skip: int = 0) -> list[Answer]:
+    def about(self, subject: str) -> Sequence[Reservation]:
+        """Return the reservations in force that have this address, MAC address or name."""
+        address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
+        number = -1 if address is None else int(address)
+        return [
+            host
+            for host in self._node.reservations()
+            if host.address == number
+            or mac in host.hardware_addresses
+            or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
+        ]
+
+    def rows(self, skip: int = 0, *, only_inactive: bool = False) -> list[Answer]:
         """Return a page of the shared reservations that have a MAC address."""
         values, inactive = self._manager.shared.values if self._manager.is_enabled else {}, self._manager.inactive()
-        parsed = ((key, try_parse(key, values[key])) for key in sorted(values) if key.startswith(RESERVATION))
+        keys = sorted(inactive.keys() & values.keys() if only_inactive else values)
+        parsed = ((key, try_parse(key, values[key])) for key in keys if key.startswith(RESERVATION))
         hosts = ((key, fields) for key, fields in parsed if fields and fields.get("mac"))
         return [
             {

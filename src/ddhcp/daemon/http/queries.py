@@ -253,15 +253,17 @@ class Queries:
             if answer["next"] is not None and IPv4Address(answer["next"]) not in network:
                 return
 
-    async def _swarm_leases(self, first: IPv4Address = _FIRST_ADDRESS, *, quick: bool = False) -> AsyncIterator[Object]:
+    async def _swarm_leases(
+        self, first: IPv4Address = _FIRST_ADDRESS, *, quick: bool = False, about: str | None = None
+    ) -> AsyncIterator[Object]:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
         for _ in range(0 if quick else PEER_POLLS):
             answer = await self.command("leases", everywhere=True, limit=1)
             if not answer["nodes"]["waiting"]:
                 break
-        after = str(first)
+        after, limit = str(first), MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
-            answer = await self.command("leases", everywhere=True, limit=ROWS_PER_STEP, after=after)
+            answer = await self.command("leases", everywhere=True, limit=limit, after=after, about=about)
             yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}
             after = answer["next"]
             if after is None:
@@ -283,18 +285,18 @@ class Queries:
             answer = await self.command("leases", everywhere=True, after=address, limit=1)
             clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
-            clients = await self._find_clients(about(found))
+            clients = await self._find_clients(found["mac"], about(found))
         return with_location(found, clients)
 
     async def _address_of(self, name: str) -> str | None:
-        called = await self._find_clients(name_filter(name))
+        called = await self._find_clients(name, name_filter(name))
         try:
             return address_of(name, called)
         except ValueError as error:
             raise RequestError(str(error)) from None
 
-    async def _find_clients(self, wanted: Callable[[Object], bool]) -> list[Object]:
-        return [row async for answer in self._swarm_leases() for row in answer["leases"] if wanted(row)]
+    async def _find_clients(self, subject: str, wanted: Callable[[Object], bool]) -> list[Object]:
+        return [row async for answer in self._swarm_leases(about=subject) for row in answer["leases"] if wanted(row)]
 
     async def samples(self) -> Object:
         """Return the node's status samples of the last hour."""

@@ -137,7 +137,7 @@ class _Merge:
         by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in found}
         for key in keys:
             entry = self._entry(dhcp.RESERVATION, key)
-            own = [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
+            own = by_mac and [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
             if own and all(each.get(dhcp.HOST_ADDRESS) != entry.get(dhcp.HOST_ADDRESS) for each in own):
                 self.overridden[key] = f"the local file has this device as {_label(dhcp.RESERVATION, own[0])}"
             elif not own and by_key.get(key) != entry.values:

@@ -11,6 +11,7 @@ import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from json.encoder import encode_basestring_ascii as quoted
 from typing import Final, NamedTuple
 
 from ...primitives.digests import blake2b
@@ -30,6 +31,7 @@ ORDER: Final = "order "  # prefixes the key of a record that lists the order of 
 CHANGE: Final = "change "  # prefixes the key of a record of the change log
 LABEL: Final = "label "  # prefixes a MAC address; the record keeps the name of a reserved or denied device
 ANNOTATIONS: Final = (CHANGE, LABEL)  # records for people, which do not affect what clients get
+_NO_ENTRIES: Final = (CONFLICT, *ANNOTATIONS)
 _MAX_TIME: Final = 1 << 33
 _FORMAT: Final = 1
 _NODE_ID_SIZE: Final = 8
@@ -40,7 +42,7 @@ Changes = Mapping[str, str | None]  # None removes the key
 
 def is_entry(key: str) -> bool:
     """Whether a key belongs to the configuration itself, rather than to a conflict or an annotation."""
-    return not key.startswith((CONFLICT, CHANGE, LABEL))
+    return not key.startswith(_NO_ENTRIES)
 
 
 class Record(NamedTuple):
@@ -92,8 +94,9 @@ class RecordMap:
     @cached_property
     def latest(self) -> Record | None:
         """A record of the most recent configuration edit."""
-        edits = (record for key, record in self.records.items() if is_entry(key))
-        return max(edits, key=lambda record: record.rank, default=None)
+        edits = [record for key, record in self.records.items() if is_entry(key)]
+        version = max((record.version for record in edits), default=0)
+        return max((record for record in edits if record.version == version), key=lambda x: x.rank, default=None)
 
     @property
     def version(self) -> int:
@@ -199,8 +202,17 @@ def _digest(record: Record) -> int:
 
 def encode(records: Iterable[Record]) -> bytes:
     """Serialise configuration records for disk or wire: a format number, then one JSON array per line, compressed."""
-    lines = (json.dumps((to_stored(record.key), *record[1:])) for record in records)
-    return zlib.compress("\n".join((str(_FORMAT), *lines)).encode())
+    return zlib.compress("\n".join((str(_FORMAT), *map(_line, records))).encode(), zlib.Z_BEST_SPEED)
+
+
+def _line(record: Record) -> str:
+    """Format a record as ``json.dumps`` would, in a third of the time: every edit saves all records."""
+    key, value, version, author, name, at, previous, ancestors = record
+    return (
+        f"[{quoted(to_stored(key))}, {'null' if value is None else quoted(value)}, {version}, {quoted(author)}, "
+        f"{quoted(name)}, {at}, {'null' if previous is None else quoted(previous)}, "
+        f"{json.dumps(ancestors) if ancestors else '[]'}]"
+    )
 
 
 def decode(data: bytes) -> list[Record]:
