@@ -165,7 +165,7 @@ class Components(State):
         ack_gate = self.ack_gate = AckGate(self, publisher)
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
-        granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
+        granting = self._granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
         self.restorer = Restorer(self, own_blocks, publisher)
 
         # failover: takeover and address balancing
@@ -267,7 +267,7 @@ class Components(State):
 
             self.dhcp6 = make_server(
                 self, self.subnet_exchange, self.authority, self.address_space, self.load_balancer, self.admission,
-                self._discovers, self.requests, self._ack_nak, self._release_decline,
+                self._discovers, self.requests, self._ack_nak, self._release_decline, self._granting,
             )  # fmt: skip
             self._while_running.add(self.dhcp6)
         return self.dhcp6

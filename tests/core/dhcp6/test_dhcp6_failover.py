@@ -85,9 +85,17 @@ def test_only_one_server_commits_rapidly():
     assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == 2 * len(held)
 
 
-def test_the_partner_knows_the_next_hop_of_a_prefix():
-    lan = Lan6()
-    held = lan.client(kinds=[PD]).boot()
+@pytest.mark.parametrize("lease_s", [300, LEASE_S])
+@pytest.mark.parametrize("at", [0, 1])
+def test_both_partners_know_the_next_hop_of_a_prefix_whoever_allocates_it(at, lease_s):
+    lan = Lan6(lease_time_s=lease_s)
+    client = lan.client(kinds=[PD], at=0)
+    held = client.boot()
+    client.send(c.RELEASE)
+    lan.run_for(5)
+    client.at = at
+    assert client.boot() == held
+    lan.run_for(3)
     for disk in lan.disks:
         (binding,) = [read_binding(x.identity, x.relay_info) for x in disk.leases.values() if x.state == "leased"]
         assert ([binding.text], binding.next_hop, binding.mac) == (held, address("fe80::1:1"), mac(1))

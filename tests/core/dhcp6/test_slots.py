@@ -6,6 +6,7 @@ from itertools import pairwise
 
 import pytest
 
+from ddhcp.core.ipv6.binding import client_fields, leased_field, read_binding
 from ddhcp.core.ipv6.prefix import Prefix, address_text
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
@@ -69,3 +70,10 @@ def test_no_delegated_prefix_overlaps_a_subnet_or_a_reserved_prefix():
     found = [Prefix(*each) for each in dynamic(Policy(subnets6=(subnet,), reservations=(host,)))]
     assert len(found) == 16 - 1 - 4
     assert not any(each.overlaps(subnet.network) or each.overlaps(host.prefix6) for each in found)
+
+
+def test_the_longest_location_fits_into_a_replicated_record():
+    highest = (1 << 128) - 1
+    record = leased_field(highest, 128) + client_fields(b"m" * 6, highest, True, b"i" * 999, b"r" * 999, highest)
+    assert len(record) <= 255
+    assert read_binding(b"", record).network == highest

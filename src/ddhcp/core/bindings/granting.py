@@ -153,6 +153,12 @@ class Granting(Component):
         else:
             self._publisher.send_renewal(lease, now)
 
+    def describe(self, lease: Lease, relay_info: bytes, now: float) -> None:
+        """Store and replicate where the client of a running lease is, without prolonging the lease."""
+        if lease.relay_info != relay_info and self._authority.node_for(lease.address, now) == SELF:
+            lease.describe(b"", relay_info, -1, 0)
+            self._publisher.publish(lease.address, REAFFIRM, now)
+
     def must_wait(self, address: int) -> bool:
         """Return whether the reply about a lease just bound must wait for replication (:meth:`wait`)."""
         lease = self._leases.at(address)

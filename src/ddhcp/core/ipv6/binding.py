@@ -15,9 +15,7 @@ from ...primitives.digests import blake2b
 from .prefix import BITS, lease_text
 
 IA_IDENTITY: Final = b"\5"  # the first byte of an IA's identity
-MAX_PORT_ID: Final = (
-    96  # bytes kept of Interface-Id and Remote-Id, so that all sub-options fit into a replicated record
-)
+MAX_PORT_ID: Final = 88  # bytes kept of Interface-Id and Remote-Id; a replicated record has 255 for all sub-options
 _DUID_AT: Final = 6
 _LEASED: Final = 250
 _MAC: Final = 251

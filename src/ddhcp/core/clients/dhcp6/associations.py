@@ -33,6 +33,7 @@ from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
 from ..subnets.client_policy import ClientPolicy
 from .client_policy import THIS_SERVER, Policies6
+from .forwarded_grants import ForwardedGrants
 from .pool_choice import PoolChoice
 from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
@@ -79,6 +80,7 @@ class IaRequest(Translation):
 
     def on_ack(self, address: int, lease_s: int, now: float) -> None:
         if self._is_awaited():
+            self._owner.forwarded_grants.note(address, self.chaddr, self.record, now)
             self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
 
     def on_nak(self, address: int, now: float) -> None:
@@ -97,7 +99,7 @@ class Associations(Component):
     def __init__(
         self, state: State, authority: Authority, admission: Admission, discovers: DiscoverHandler,
         requests: RequestHandler, ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, policies: Policies6,
-        pools: PoolChoice, transactions: Transactions,
+        pools: PoolChoice, transactions: Transactions, forwarded_grants: ForwardedGrants,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
@@ -109,6 +111,7 @@ class Associations(Component):
         self._policies = policies
         self._pools = pools
         self.transactions = transactions
+        self.forwarded_grants = forwarded_grants
         self.recent: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
 
     @property

@@ -18,6 +18,7 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ...state.internal_events import LinksChanged
 from ...state.limits import RateLimiter
+from ...state.timers import Schedule
 from ..admission.load_balancing import LoadBalancer
 from ..server import MAX_QUEUED_S
 from .associations import Associations
@@ -48,6 +49,7 @@ class Server6(Component):
         self.associations = associations
         self._transactions = associations.transactions
         self.former_prefixes = former_prefixes
+        self._schedule = Schedule(lambda: True, self._transactions, associations.forwarded_grants, former_prefixes)
         self.refresh()
 
     def refresh(self) -> None:
@@ -61,12 +63,11 @@ class Server6(Component):
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due, infinity if never."""
-        return min(self._transactions.deadline(), self.former_prefixes.deadline())
+        return self._schedule.deadline()
 
     def run(self, now: float) -> None:
-        """Review the open messages and the withheld prefixes."""
-        self._transactions.run(now)
-        self.former_prefixes.run(now)
+        """Do the timed work of DHCPv6."""
+        self._schedule.run(now)
 
     def receive(self, event: Dhcp6Received, now: float) -> None:
         """Process one datagram from a client link."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...authority.authority import Authority
 from ...bindings.address_space import AddressSpace
+from ...bindings.granting import Granting
 from ...membership.subnet_exchange import SubnetExchange
 from ...state.component import State
 from ..admission.gate import Admission
@@ -15,6 +16,7 @@ from ..handlers.request import RequestHandler
 from .associations import Associations
 from .client_policy import Policies6
 from .former_prefixes import FormerPrefixes
+from .forwarded_grants import ForwardedGrants
 from .links import Links6
 from .pool_choice import PoolChoice
 from .replies import Replies6
@@ -25,14 +27,14 @@ from .transactions import Transactions
 def make_server(
     state: State, subnet_exchange: SubnetExchange, authority: Authority, address_space: AddressSpace,
     load_balancer: LoadBalancer, admission: Admission, discovers: DiscoverHandler, requests: RequestHandler,
-    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler,
+    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, granting: Granting,
 ) -> Server6:  # fmt: skip
     """Build the DHCPv6 components of a node."""
     policies = Policies6(state)
     replies = Replies6(state, policies)
     associations = Associations(
         state, authority, admission, discovers, requests, ack_nak, release_decline, policies,
-        PoolChoice(state, subnet_exchange), Transactions(state, policies, replies),
+        PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
     return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes)

@@ -1,0 +1,42 @@
+"""Record where a client is whose lease a peer has granted. A forwarded request does not say, but routes need it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...bindings.granting import Granting
+from ...state.component import Component, State
+from ...state.lease import LEASED
+from ...state.timers import Timers
+
+REPLICATED_AFTER_S: Final = 1.0  # allows for retransmissions of the record; failing that, the next renewal records it
+MAX_PENDING: Final = 4096
+
+
+class ForwardedGrants(Component):
+    """Completes this node's replica of such a lease once it has arrived."""
+
+    def __init__(self, state: State, granting: Granting) -> None:
+        super().__init__(state)
+        self._granting = granting
+        self._due: Timers[int] = Timers()
+        self._details: dict[int, tuple[bytes, bytes]] = {}  # by slot: chaddr and relay_info
+
+    def note(self, slot: int, chaddr: bytes, relay_info: bytes, now: float) -> None:
+        """Have ``relay_info`` stored with a lease that was just acknowledged, unless it is there already."""
+        lease = self._leases.at(slot)
+        is_stored = self._leases.has_block(self._context.pool.index_of(slot))
+        if is_stored and (lease is None or lease.relay_info != relay_info) and len(self._details) < MAX_PENDING:
+            self._details[slot] = chaddr, relay_info
+            self._due.set(slot, now + REPLICATED_AFTER_S)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` must next complete a record, infinity if never."""
+        return self._due.next_at()
+
+    def run(self, now: float) -> None:
+        """Complete the records that are due."""
+        while (slot := self._due.pop(now)) is not None:
+            (chaddr, relay_info), lease = self._details.pop(slot), self._leases.at(slot)
+            if lease is not None and lease.state is LEASED and lease.chaddr == chaddr:
+                self._granting.describe(lease, relay_info, now)
