@@ -6,6 +6,7 @@ import logging
 import math
 import random
 from collections.abc import Callable
+from dataclasses import replace
 
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..primitives.identifiers import BlockIndex
@@ -327,11 +328,14 @@ class Node:
         before, config = self._context.config, event.config
         if config.pool.block_size != self._context.pool.block_size:
             raise ConfigError("the block size of a running node cannot change")
+        is_edited = config.policy != before.policy
+        if not is_edited:  # the address plan stays, and knows reservations by their identity
+            config = replace(config, policy=before.policy)
         plan = self._leases.plan.digest
         self._context.reconfigure(config)
         self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
-        if config.policy != before.policy:
+        if is_edited:
             self._server.configure()
             self._components.termination.configure()
         if config.policy.subnets6 or before.policy.subnets6:

@@ -54,7 +54,8 @@ def test_configured_lifetimes_and_options_apply():
     profile = Profile(
         lease_time_s=4000, preferred_lifetime_s=3000, renewal_time_s=1000, rebinding_time_s=2000, options6=options
     )
-    client = server(replace(SUBNET, profile=profile)).client(options={c.OPT_ORO: b"\0\x17\0\x20"})
+    profile = replace(profile, forced6=frozenset([c.OPT_INFORMATION_REFRESH_TIME]))
+    client = server(replace(SUBNET, profile=profile)).client(options={c.OPT_ORO: b"\0\x17"})
     client.boot()
     assert {(x.t1_s, x.t2_s, y.preferred_s, y.valid_s) for x in client.reply.ias for y in x.leases} == {
         (1000, 2000, 3000, 4000)
@@ -62,6 +63,25 @@ def test_configured_lifetimes_and_options_apply():
     assert client.reply.options[c.OPT_DNS_SERVERS] == address("2001:db8:1::2").to_bytes(16, "big") + dns
     assert not {59, c.OPT_INFORMATION_REFRESH_TIME} & client.reply.options.keys()
     assert c.OPT_INFORMATION_REFRESH_TIME in client.send(c.INFORMATION_REQUEST, []).options
+
+
+@pytest.mark.parametrize("kind", [NA, PD], ids=["with an address", "without a prefix"])
+def test_an_advertise_has_the_requested_options_and_the_configured_preference(kind):
+    options = {c.OPT_PREFERENCE: b"\7", c.OPT_INFORMATION_REFRESH_TIME: b"\0\0\4\0", 59: b"http://x/"}
+    subnet = replace(SUBNET, prefix_pools=(), profile=Profile(options6=options))
+    advertise = server(subnet).client(kinds=[kind], options={c.OPT_ORO: b"\0\x20\0\x3b"}).send(c.SOLICIT)
+    assert options.items() <= advertise.options.items()
+
+
+def test_a_reservation_outlasts_a_reload_without_changes():
+    def hosts():
+        return (Reservation((mac(1),), address6=address("2001:db8:1::7")),)
+
+    lan = server(reservations=hosts())
+    client = lan.client(kinds=[NA])
+    assert client.boot() == ["2001:db8:1::7"]
+    lan.edit(reservations=hosts())
+    assert client.renew() == client.boot() == ["2001:db8:1::7"]
 
 
 def test_a_full_range_is_reported_inside_the_ia_and_a_release_frees_it():
@@ -72,7 +92,7 @@ def test_a_full_range_is_reported_inside_the_ia_and_a_release_frees_it():
     assert [each.status for each in advertise.ias] == [c.STATUS_NO_ADDRS_AVAIL, None]
     assert c.OPT_PREFERENCE not in advertise.options
     answer = first.send(c.RELEASE)
-    assert (answer.status, answer.ias) == (c.STATUS_SUCCESS, [])
+    assert [each.status for each in (answer, *answer.ias)] == [c.STATUS_SUCCESS] * 3
     assert [each.status for each in first.send(c.RELEASE).ias] == [c.STATUS_NO_BINDING] * 2
     assert third.boot()[0] == first.held[0]
 

@@ -61,15 +61,15 @@ class Replies6(Component):
             if ia.status is None:
                 ia.t1_s, ia.t2_s = t1_s, t2_s
         terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
-        options = (
-            self._options(transaction, terms) if bound or not ias or transaction.commits else _retry_options(terms)
-        )
+        options = self._options(transaction, terms)
         if bound and (fqdn := request.fqdn) is not None:
             name = client.host.hostname if client.host is not None else b""
             options[c.OPT_CLIENT_FQDN] = fqdn_reply(self._context.config.fqdn_policy, fqdn, terms.domain, name)
         if not transaction.commits:
             is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
-            if bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative:
+            if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it
+                options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
+            elif bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative:
                 options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
             self._send(transaction, c.ADVERTISE, ias, options)
             return
@@ -109,9 +109,9 @@ class Replies6(Component):
     def _options(self, transaction: Transaction, terms: Terms) -> dict[int, bytes]:
         if not terms.options:
             return {}
-        request = transaction.request
-        options = {x: terms.options[x] for x in (*request.requested_options, *terms.forced) if x in terms.options}
-        if request.kind != c.INFORMATION_REQUEST:
+        requested = transaction.request.requested_options
+        options = {x: terms.options[x] for x in (*requested, *terms.forced) if x in terms.options}
+        if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
             options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
         return options
 
@@ -126,11 +126,6 @@ class Replies6(Component):
         self._context.effects.append(
             SendDhcp6(event.link, payload, event.source, reply_port(request, event.port), bool(granted), binding)
         )
-
-
-def _retry_options(terms: Terms) -> dict[int, bytes]:
-    """Return the only option that a client takes from an Advertise without addresses (RFC 8415 18.2.9)."""
-    return {code: value for code, value in terms.options.items() if code == c.OPT_SOL_MAX_RT}
 
 
 def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:

@@ -178,15 +178,13 @@ class Server6(Component):
         self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
-        kind, unknown = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE, []
+        kind, ias = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE, []
         for each in transaction.associations:
             if kind == c4.DECLINE and each.ia.kind != c.OPT_IA_NA:
                 continue  # only addresses are declined (RFC 8415 18.2.8)
-            if not [
-                lease for lease in each.ia.leases if self.associations.give_back(transaction, each, lease, kind, now)
-            ]:
-                unknown.append(Ia(each.ia.kind, each.ia.iaid, status=c.STATUS_NO_BINDING))
-        self._replies.status(transaction, c.STATUS_SUCCESS, unknown)
+            ended = [x for x in each.ia.leases if self.associations.give_back(transaction, each, x, kind, now)]
+            ias.append(Ia(each.ia.kind, each.ia.iaid, status=c.STATUS_SUCCESS if ended else c.STATUS_NO_BINDING))
+        self._replies.status(transaction, c.STATUS_SUCCESS, ias)
 
 
 def _mac_of(request: Message, event: Dhcp6Received) -> bytes:
