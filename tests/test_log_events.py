@@ -31,7 +31,7 @@ def pattern_of(node: ast.expr) -> str | None:
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         return re.escape(node.value)
     if isinstance(node, ast.JoinedStr):
-        parts = [re.escape(str(p.value)) if isinstance(p, ast.Constant) else "[a-z]+" for p in node.values]
+        parts = [re.escape(str(p.value)) if isinstance(p, ast.Constant) else "[a-z]+6?" for p in node.values]
         return "".join(parts)
     return None
 

@@ -6,7 +6,7 @@ services:
     image: localhost/ddhcp
     network_mode: host # DHCP broadcasts and link-local multicast do not cross a container bridge
     cap_drop: [ALL]
-    cap_add: [NET_RAW, NET_BIND_SERVICE]
+    cap_add: [NET_RAW, NET_BIND_SERVICE] # with dhcp.route-prefixes also NET_ADMIN
     security_opt: ["no-new-privileges:true"]
     read_only: true
     tmpfs: [/run]

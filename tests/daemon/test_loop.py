@@ -14,6 +14,7 @@ import pytest
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
+from ddhcp.core.policy import Policy
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.daemon.loop import Loop
@@ -28,6 +29,7 @@ class FailingNode:
     """A node whose every Wake is overdue and fails, until the last one stops it."""
 
     inspect = SimpleNamespace(peers=lambda now: [])
+    config = SimpleNamespace(policy=Policy())
 
     def __init__(self, failures: int) -> None:
         self.failures = failures

@@ -40,6 +40,7 @@ class EffectRunner(Outbox):
 
     ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
     without a hook command. ``on_memo`` receives management messages. ``on_rows`` may add to a batch of store rows.
+    ``on_row`` sees each row, even without a store.
     ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
     None.
     """
@@ -70,13 +71,14 @@ class EffectRunner(Outbox):
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
         self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
+        self.on_row: Callable[[f.StoreEffect], None] | None = None
         self.has_stopped = False
         self.store_error: str | None = None
         self.handling = Histogram(HANDLING_BOUNDS_S)
 
     def feed(self, event: e.Event, now: float) -> None:
         """Pass an event to the node and execute the effects (I/O actions)."""
-        if not isinstance(event, e.DhcpReceived):
+        if not isinstance(event, e.DhcpReceived) and not isinstance(event, e.Dhcp6Received):
             if isinstance(event, e.SendFailed):
                 self.claims_unsent()
             self.perform(self._node.handle(event, now), now)
@@ -94,6 +96,11 @@ class EffectRunner(Outbox):
 
     def send(self, effect: f.Effect, now: float) -> None:
         self._send(effect, now)
+
+    def store(self, effect: f.StoreEffect) -> None:
+        super().store(effect)
+        if self.on_row is not None:
+            self.on_row(effect)
 
     def tell(self, effect: f.Log) -> None:
         self._log.write(effect.level, effect.event, effect.fields)

@@ -36,6 +36,7 @@ from .core_config import network_mismatches, network_warnings
 from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
+from .links.families import is_ipv6_only
 from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
 from .links.peer_links import PeerLinks
@@ -55,6 +56,7 @@ if TYPE_CHECKING:  # optional components are imported on first use
     from ..settings.listen_address import ListenAddress
     from .http.access import Access
     from .http.service import HttpServer
+    from .links.dhcp6.prefix_routes import PrefixRoutes
     from .names.config import NamesConfig
     from .names.service import NameService
     from .registry import RegistryClient
@@ -136,8 +138,9 @@ class Loop:
         self._links: Links = Links(
             self._selector, log, feed, peers=self._peers, client_interfaces=client_interfaces,
             counters=self._counters, detect_defaults=detect_defaults, is_known=lambda event: node.is_known(event),
-            on_network=self._on_network, is_routed=lambda name: name in node.config.policy.relay_interfaces,
+            on_network=self._on_network, policy=lambda: node.config.policy,
             lacks_policy=lambda interface: lacks_policy(config.effective, interface),
+            is_ipv6_only=lambda name, has_ipv4: is_ipv6_only(config.effective.settings, name, has_ipv4),
         )  # fmt: skip
         self._reloads = ReloadRunner(
             reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._apply_change
@@ -180,6 +183,7 @@ class Loop:
         self._request_queue: RequestQueue | None = None
         self._http: HttpServer | None = None
         self._names: NameService | None = None
+        self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
         self._backoff_until = self._rebuild_at = 0.0
         self._wall_minus_boot = wall_minus_boot()
@@ -199,6 +203,21 @@ class Loop:
     def open_routed_port(self) -> None:
         """Listen for peers that are reached by address. Raises :class:`~ddhcp.console.errors.StartError`."""
         self._peers.open_port()
+
+    def open_dhcp6(self) -> None:
+        """Listen for DHCPv6 if there are IPv6 subnets. Raises :class:`~ddhcp.console.errors.StartError`."""
+        self._links.open_dhcp6()
+
+    def route_prefixes(self) -> None:
+        """Keep kernel routes to delegated prefixes."""
+        from .links.dhcp6.prefix_routes import PrefixRoutes
+        from .links.dhcp6.route_table import RouteTable
+
+        node = self._node
+        routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self._log)
+        self._routes = self._links.prefix_routes = routes
+        self._effect_runner.on_row = routes.on_row
+        self._effect_runner.listeners.append(routes.on_hook)
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
@@ -249,9 +268,7 @@ class Loop:
 
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each warning about the configured routers and client interfaces once."""
-        problems = network_warnings(
-            settings, self._node.config, interfaces_with_ipv4(settings[schema.CLIENT_INTERFACES])
-        )
+        problems = network_warnings(settings, self._node.config, interfaces_with_ipv4(schema.ipv4_interfaces(settings)))
         for line in locate_problems(settings, [problem for problem in problems if str(problem) not in self._warned]):
             self._log.write(logging.WARNING, "config-warning", {"warning": line})
         self._warned = set(map(str, problems))
@@ -314,7 +331,7 @@ class Loop:
         signal.set_wakeup_fd(-1)
         if self._control is not None:
             self._control.close()
-        for part in (self._http, self._names):
+        for part in (self._http, self._names, self._routes):
             if part is not None:
                 part.close()
         if self._request_queue is not None:
@@ -350,6 +367,9 @@ class Loop:
         self._peers.stored = stored.node
         self._links.announce_clients(now)
         self._effect_runner.feed_guarded(stored.start_event(), now)
+        if self._routes is not None:
+            for row in stored.leases:
+                self._routes.note(row)
 
     def _rebuild(self, now: float) -> None:
         """Restart a broken node from the store, once the earlier events' rows are in it and their replies have left.
@@ -417,6 +437,8 @@ class Loop:
         if self._guarded.is_broken and self._committer.is_clean:
             deadlines.append(max(now, self._rebuild_at))
         deadlines += [self._links.deadline(), self._cluster.deadline(), self._history.deadline()]
+        if self._routes is not None and not self._guarded.is_broken:
+            deadlines.append(self._routes.deadline())
         if self._hooks is not None:
             deadlines.append(self._hooks.deadline())
         if self._control is not None:
@@ -433,6 +455,8 @@ class Loop:
         self._guard.run(self._history.run, now)
         if self._links.deadline() <= now:
             self._guard.run(self._links.rescan, now)
+        if self._routes is not None and not self._guarded.is_broken:
+            self._guard.run(self._routes.run, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
         if self._control is not None:

@@ -35,7 +35,7 @@ from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
-from .process.privileges import Identity, create_directories, drop_privileges, find_identity
+from .process.privileges import Identity, create_directories, drop_privileges, find_identity, require_net_admin
 from .process.sd_notify import ServiceManager
 from .process.start_notes import report_start
 from .reload import Reloader, level_number
@@ -65,6 +65,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return _show(invocation, settings)
         command = hook_command(settings)
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
+        if settings[schema.ROUTE_PREFIXES]:
+            require_net_admin()
         clients = _ready_client_interfaces(settings)
         _require_addresses(settings, clients)
         server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
@@ -124,8 +126,8 @@ def _run(
         if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:
             stack.callback(PidFile(_pid_path(settings)).remove)
         if identity is not None:
-            _preload_modules(settings)
-            drop_privileges(identity)  # before there are threads
+            _preload_modules(settings, identity)
+            drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
         reloader = _reloader(invocation, settings, shared)
         loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
         stack.callback(loop.close)
@@ -144,13 +146,16 @@ def _run(
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
         loop.open_routed_port()
-        for name in _unready_client_interfaces(settings, clients) if background is not None else ():
+        for name in _missed_client_interfaces(settings, clients) if background is not None else ():
             print(
                 f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
                 file=sys.stderr,
             )
         for interface in clients:
             loop.adopt_client(open_at_start(interface))
+        loop.open_dhcp6()
+        if settings[schema.ROUTE_PREFIXES]:
+            loop.route_prefixes()
         loop.install_signal_handlers()
         report_start(settings, control, store, log)
         log.write(
@@ -164,17 +169,19 @@ def _run(
     return 0 if is_clean_exit else 1
 
 
-def _preload_modules(settings: Settings) -> None:
+def _preload_modules(settings: Settings, identity: Identity) -> None:
     """Preload lazily imported modules, which may be unreadable after dropping privileges."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
     if settings[schema.KEY_FILE] is not None:  # for config-apply
         import difflib  # noqa: F401
         import tomllib  # noqa: F401
-    if settings.file or settings[schema.KEY_FILE] is not None:  # a reload or a peer can turn dynamic DNS on
+    if settings.file or settings[schema.KEY_FILE] is not None:  # a reload or a peer can turn dynamic DNS or DHCPv6 on
         from .names import config, service  # noqa: F401
+        from .process.preload import preload_if_unreadable
 
         config.preload()
+        preload_if_unreadable(identity)
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
 
@@ -315,17 +322,23 @@ def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryCli
 
 
 def _ready_client_interfaces(settings: Settings) -> list[Interface]:
-    return interfaces_with_ipv4(settings[schema.CLIENT_INTERFACES])
+    return interfaces_with_ipv4(schema.ipv4_interfaces(settings))
 
 
 def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
     ready = {interface.name for interface in clients}
-    return [name for name in settings[schema.CLIENT_INTERFACES] if name not in ready]
+    return [name for name in schema.ipv4_interfaces(settings) if name not in ready]
+
+
+def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
+    """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
+    unready = _unready_client_interfaces(settings, clients) if schema.expects_ipv4(settings) else []
+    return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]
 
 
 def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
     """Refuse to start if neither an interface nor a setting says which addresses to serve."""
-    names = settings[schema.CLIENT_INTERFACES]
+    names = schema.ipv4_interfaces(settings)
     is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
     if clients or not names or is_configured:
         return
@@ -340,7 +353,7 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
 def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
     """Choose the pool's primary prefix; keep the previous run's while the first client interface is not ready."""
     late = _unready_client_interfaces(settings, clients)
-    if settings[schema.NETWORK_SETTING] is None and late and late[0] == settings[schema.CLIENT_INTERFACES][0]:
+    if settings[schema.NETWORK_SETTING] is None and late and late[0] == schema.ipv4_interfaces(settings)[0]:
         store = _store_path(settings, None)
         pool = stored_pool(store) if store is not None else None
         if pool is not None and pool.block_size == 1 << settings[schema.BLOCK_BITS]:

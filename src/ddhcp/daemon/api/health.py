@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from ...console.durations import duration
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
 from ...core.views import NodeView, PeerView, RegistryView, Totals
 from ...primitives.identifiers import NodeIdentity
+from ..links.dhcp6_status import Dhcp6Status
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
@@ -27,7 +28,7 @@ PROBLEM_NAMES = (
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
     "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
-    "unconfirmed", "peers-unanswered",
+    "unconfirmed", "peers-unanswered", "dhcp6-link-down", "no-router-advertisement", "routes-failing",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -78,6 +79,7 @@ class DaemonState:
     routed_port_error: str = ""
     peers_unresolved: tuple[str, ...] = ()
     is_broken: bool = False
+    dhcp6: Dhcp6Status = field(default_factory=Dhcp6Status)
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -115,6 +117,7 @@ def problems(
     """
     found = [
         *_links(daemon),
+        *_dhcp6(daemon.dhcp6),
         *_store(daemon),
         *_replaced_store(daemon, peers),
         *_registry(registry),
@@ -160,6 +163,21 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
             "yet (swarm.wait-for-policy). It gets the shared configuration from any peer with the same key. If no peer "
             "has that subnet, add it or restore a backup: ddhcpctl config apply FILE",
         )  # fmt: skip
+
+
+def _dhcp6(status: Dhcp6Status) -> Iterable[Problem]:
+    for name, why in status.down.items():
+        yield Problem("dhcp6-link-down", WARNING if status.up else FAILING, f"DHCPv6 is not served on {name}: {why}.")
+    for name, why in status.unadvertised.items():
+        yield Problem(
+            "no-router-advertisement", WARNING,
+            f"Hosts on {name} will not ask for DHCPv6: {why}. Set the M flag on that link's router (radvd: "
+            "AdvManagedFlag on).",
+        )  # fmt: skip
+    if status.route_error:
+        yield Problem(
+            "routes-failing", WARNING, f"Routes to delegated prefixes are out of step ({status.route_error})."
+        )
 
 
 def _store(daemon: DaemonState) -> Iterable[Problem]:

@@ -123,6 +123,7 @@ class ControlHandler:
             clients_missing=tuple(name for name in self._links.client_names if name not in (*up, *waiting)),
             clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
+            dhcp6=self._links.dhcp6_status(),
             store_error=self._effect_runner.store_error,
             is_broken=self._is_broken(),
             was_store_corrupt=self.was_store_corrupt,

@@ -57,10 +57,10 @@ class ClientSockets:
         try:
             self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
             self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-            self._enlarge_buffer()
+            enlarge_buffer(self.udp)
             self.udp.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
             enable_timestamps(self.udp)
-            self.shares_port = bind_server_port(self.udp)
+            self.shares_port = bind_server_port(self.udp, constants.SERVER_PORT)
             # Protocol 0: this socket only sends, so the kernel queues nothing for it.
             self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         except OSError:
@@ -77,15 +77,6 @@ class ClientSockets:
         self._replies = SendQueue(
             self.udp, BATCH, MAX_REPLY_BYTES, _NAME.size, _SENT_CONTROL_BYTES, self._send_to_hardware_address
         )
-
-    def _enlarge_buffer(self) -> None:
-        """Enlarge the receive buffer for bursts, since clients take seconds to retransmit.
-
-        The default system limit is a few hundred messages; CAP_NET_ADMIN can exceed it.
-        """
-        self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
-        with contextlib.suppress(PermissionError):
-            self.udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
 
     def link(self) -> ClientLink:
         """Return this interface's name, addresses and MTU as a ``ClientLink``. Requires an IPv4 address."""
@@ -159,6 +150,16 @@ class ClientSockets:
         """Close the client interface's sockets."""
         self.udp.close()
         self.raw.close()
+
+
+def enlarge_buffer(sock: socket.socket) -> None:
+    """Enlarge the receive buffer for bursts, since clients take seconds to retransmit.
+
+    The default system limit is a few hundred messages; CAP_NET_ADMIN can exceed it.
+    """
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
+    with contextlib.suppress(PermissionError):
+        sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
 
 
 def client_link(interface: Interface) -> ClientLink:

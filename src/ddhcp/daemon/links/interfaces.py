@@ -47,6 +47,8 @@ _NETLINK_BUFFER_BYTES = 1 << 16
 _MAX_DUMPS = 5  # retries of an address dump interrupted by changes
 _TIMEOUT_S = 2.0  # a safeguard; the kernel replies immediately
 
+_Addresses = list[tuple[int, int]]  # with their prefix lengths
+
 
 @dataclass(slots=True, frozen=True)
 class Interface:
@@ -54,6 +56,7 @@ class Interface:
 
     The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. ``link_locals``:
     the usable IPv6 link-local addresses (16 bytes). ``link_local``: the interface's own among them, once it is usable.
+    ``ipv6``: its other IPv6 addresses with their prefix lengths, also tentative ones.
     """
 
     name: str
@@ -66,6 +69,7 @@ class Interface:
     more_ipv4: tuple[tuple[int, int], ...] = ()
     parent: int = 0  # of a macvlan or ipvlan device: the index of the interface whose link it shares
     link_locals: tuple[bytes, ...] = ()
+    ipv6: tuple[tuple[int, int], ...] = ()
 
 
 def get_interface(name: str) -> Interface | None:
@@ -85,7 +89,7 @@ def get_interface(name: str) -> Interface | None:
         _, _, index, flags, _ = _LINK_INFO.unpack_from(body)
         attributes = dict(read_attributes(body, _LINK_INFO.size))
         mac = attributes.get(_IFLA_ADDRESS, b"")
-        ipv4, link_locals = _addresses(kernel, index)
+        ipv4, link_locals, ipv6 = _addresses(kernel, index)
     return Interface(
         name=name,
         index=index,
@@ -97,6 +101,7 @@ def get_interface(name: str) -> Interface | None:
         more_ipv4=tuple(ipv4[1:]),
         parent=_parent(attributes),
         link_locals=tuple(address for address, flags in link_locals.items() if not flags & _IFA_F_TENTATIVE),
+        ipv6=tuple(sorted(ipv6)),
     )
 
 
@@ -141,9 +146,10 @@ def interface_with_address(address: bytes) -> str | None:
     return None
 
 
-def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]], dict[bytes, int]]:
-    """An interface's IPv4 addresses with their prefix lengths, and its IPv6 link-local ones with their flags."""
-    ipv4: list[tuple[int, int]] = []
+def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses, dict[bytes, int], _Addresses]:
+    """An interface's IPv4 addresses, its IPv6 link-local ones with their flags, and its other IPv6 ones."""
+    ipv4: _Addresses = []
+    ipv6: _Addresses = []
     link_locals: dict[bytes, int] = {}
     query = _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)
     for kind, body in kernel.request(_RTM_GETADDR, _NLM_F_DUMP, query):
@@ -158,9 +164,12 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]]
         flags = _UINT32.unpack(attributes[_IFA_FLAGS])[0] if _IFA_FLAGS in attributes else low_flags
         if family == socket.AF_INET and len(address) == 4:
             ipv4.append((int.from_bytes(address, "big"), prefix_len))
-        elif family == socket.AF_INET6 and address.startswith(LINK_LOCAL) and not flags & _IFA_F_DADFAILED:
-            link_locals[address] = flags
-    return ipv4, link_locals
+        elif family == socket.AF_INET6 and not flags & _IFA_F_DADFAILED:
+            if address.startswith(LINK_LOCAL):
+                link_locals[address] = flags
+            else:
+                ipv6.append((int.from_bytes(address, "big"), prefix_len))
+    return ipv4, link_locals, ipv6
 
 
 class NetlinkClient:
@@ -195,6 +204,8 @@ class NetlinkClient:
                 is_consistent = is_consistent and not flags & _NLM_F_DUMP_INTERRUPTED
                 if kind == _NLMSG_ERROR:
                     number = -_INT32.unpack_from(body)[0]
+                    if not number:  # an acknowledgement
+                        return answer, True
                     raise OSError(number, "netlink: " + errno.errorcode.get(number, str(number)))
                 if kind == _NLMSG_DONE:
                     return answer, is_consistent

@@ -10,15 +10,15 @@ _MIN_MTU: Final = 1280  # RFC 8200 5; Linux disables IPv6 below this
 _NO_ADDRESS: Final = 1  # addr_gen_mode "none"
 
 
-def diagnose_link_local(name: str, mtu: int, settings: Path = _SETTINGS) -> str:
-    """Explain why interface ``name`` has no link-local address, and how to fix it."""
+def diagnose_link_local(name: str, mtu: int, settings: Path = _SETTINGS, *, user: str = "peer traffic") -> str:
+    """Explain why interface ``name`` has no link-local address, which ``user`` needs, and how to fix it."""
     if not settings.is_dir():
-        return "IPv6 is disabled in the kernel, but peer traffic needs it; boot without ipv6.disable=1"
+        return f"IPv6 is disabled in the kernel, but {user} needs it; boot without ipv6.disable=1"
     if mtu < _MIN_MTU:
-        return f"its MTU of {mtu} is too small for IPv6, which peer traffic needs; set {_MIN_MTU} or more"
+        return f"its MTU of {mtu} is too small for IPv6, which {user} needs; set {_MIN_MTU} or more"
     if _read(settings / name / "disable_ipv6") == 1:
         return (
-            "IPv6 is disabled on it, but peer traffic needs it; enable it with: sysctl -w "
+            f"IPv6 is disabled on it, but {user} needs it; enable it with: sysctl -w "
             f"net/ipv6/conf/{name}/disable_ipv6=0"
         )
     if _read(settings / name / "addr_gen_mode") == _NO_ADDRESS:

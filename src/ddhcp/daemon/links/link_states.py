@@ -18,7 +18,7 @@ _LINK_ERRORS: Final = (
 
 
 class LinkStates:
-    """The state of each link of one ``kind``, "server" or "client": ``UP``, or why it is down."""
+    """The state of each link of one ``kind``, "server", "client" or "dhcp6": ``UP``, or why it is down."""
 
     def __init__(self, kind: str, log: EventLog, counters: MutableMapping[str, int]) -> None:
         self._kind = kind

@@ -9,30 +9,37 @@ import selectors
 from collections.abc import Callable, Iterable, MutableMapping
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
+from ...core.policy import Policy
 from ...dhcp.constants import BROADCAST_ADDRESS
 from ...system.clock import boot_time
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber
 from .client_link import BATCH, ClientSockets, describe_socket_error
+from .dhcp6_status import Dhcp6Status
 from .icmp_probe import IcmpProber
 from .interfaces import ChangeMonitor, Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
 from .peer_links import PeerLinks
-from .receive_queue import ReceiveQueue
+from .receive_queue import READ_FOR_S, ReceiveQueue
 from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
+
+if TYPE_CHECKING:
+    from .dhcp6.links6 import Links6
+    from .dhcp6.prefix_routes import PrefixRoutes
 
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
 DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS servers
 _NO_RELAY = bytes(4)
 _NO_IPV4 = "it has no IPv4 address"
 _NO_POLICY = "the configuration has no subnet for it yet (swarm.wait-for-policy)"
-READ_FOR_S = 0.05  # longest time spent draining a flooded socket before replying
+_IPV6_ONLY = "it is used only for DHCPv6"
 
 Feed = Callable[[e.Event, float], None]
 
@@ -45,8 +52,9 @@ class Links:
 
     ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
     existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
-    change. ``is_routed(name)``: whether unicast replies to requests from that interface follow the routing table.
-    ``lacks_policy(interface)``: whether it must not be served yet.
+    change. ``policy()``: the policy in force. ``lacks_policy(interface)``: whether it must not be served yet.
+    ``is_ipv6_only(name, has_ipv4)``: whether an interface is meant for DHCPv6 alone.
+    ``prefix_routes``: told about the interfaces, if set.
     """
 
     def __init__(
@@ -61,11 +69,15 @@ class Links:
         detect_defaults: Callable[[Interface], Surroundings] | None = None,
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
-        is_routed: Callable[[str], bool] = lambda name: False,
+        policy: Callable[[], Policy] = Policy,
         lacks_policy: Callable[[Interface], bool] = lambda interface: False,
+        is_ipv6_only: Callable[[str, bool], bool] = lambda name, has_ipv4: False,
     ) -> None:
         self._lacks_policy = lacks_policy
-        self._is_routed = is_routed
+        self._is_ipv6_only = is_ipv6_only
+        self._policy = policy
+        self.prefix_routes: PrefixRoutes | None = None
+        self._links6: Links6 | None = None
         self._routed: RoutedReplies | None = None
         self._icmp: IcmpProber | None = None
         self._detect_defaults = detect_defaults
@@ -89,7 +101,25 @@ class Links:
 
     def clients_up(self) -> list[str]:
         """The sorted names of the active client interfaces."""
-        return sorted(self._clients)
+        states = self._states.by_name
+        return sorted([*self._clients, *(name for name in self.dhcp6_status().up if states.get(name) == _IPV6_ONLY)])
+
+    def dhcp6_status(self) -> Dhcp6Status:
+        """The state of DHCPv6 on the client interfaces."""
+        status, routes = Dhcp6Status() if self._links6 is None else self._links6.status(), self.prefix_routes
+        return status if routes is None else replace(status, routes=len(routes), route_error=routes.error)
+
+    def open_dhcp6(self) -> None:
+        """Open port 547 at startup if the policy has IPv6 subnets. Raises :class:`~ddhcp.console.errors.StartError`."""
+        if self._policy().subnets6:
+            self._load_dhcp6().open_at_start(self.client_names)
+
+    def _load_dhcp6(self) -> Links6:
+        from .dhcp6.links6 import Links6  # a DHCPv4 server does not load it
+
+        if self._links6 is None:
+            self._links6 = Links6(self._selector, self._log, self._feed, self._counters, self._policy)
+        return self._links6
 
     def clients_without_policy(self) -> list[str]:
         """The names of the client interfaces that are usable, but wait for a policy."""
@@ -118,10 +148,13 @@ class Links:
         for sockets in self._clients.values():
             if not self._lacks_policy(sockets.interface):
                 self._report_client(sockets, now)
+        if self._links6 is not None:
+            self._links6.announce(now)
 
     def deadline(self) -> float:
         """Return when :meth:`rescan` is next due to check the interfaces."""
-        return min(self._rescan_at, self.peers.deadline())
+        due_at = min(self._rescan_at, self.peers.deadline())
+        return due_at if self._links6 is None else min(due_at, self._links6.deadline())
 
     def rescan_soon(self) -> None:
         """Make :meth:`rescan` due at once."""
@@ -182,6 +215,8 @@ class Links:
             self._icmp.close()
         if self._routed is not None:
             self._routed.close()
+        if self._links6 is not None:
+            self._links6.close()
         self.peers.close()
         for sockets in list(self._clients.values()):
             self._close_client(sockets)
@@ -204,6 +239,9 @@ class Links:
                 self._reply(effect)
             elif isinstance(effect, (f.SendUnicast, f.SendMulticast)):
                 self.peers.send(effect, now)
+            elif isinstance(effect, f.SendDhcp6):
+                if self._links6 is not None:
+                    self._links6.send(effect)
             elif isinstance(effect, f.ProbeAddress):
                 self._probe(effect, now)
             elif isinstance(effect, f.AskRegistry):
@@ -215,7 +253,11 @@ class Links:
         sockets = self._clients.get(effect.link)
         if sockets is None:
             return
-        if effect.mac is None and effect.address != BROADCAST_ADDRESS and self._is_routed(effect.link):
+        if (
+            effect.mac is None
+            and effect.address != BROADCAST_ADDRESS
+            and effect.link in self._policy().relay_interfaces
+        ):
             if self._routed is None:
                 self._routed = RoutedReplies()
             self._routed.send(effect)
@@ -228,6 +270,8 @@ class Links:
         for sockets in self._clients.values():
             for error in sockets.flush():
                 self._states.send_failed(error)
+        if self._links6 is not None:
+            self._links6.flush()
         for prober in self._probers.values():
             for error in prober.flush():
                 self._states.send_failed(error)
@@ -280,7 +324,7 @@ class Links:
     @property
     def has_backlog(self) -> bool:
         """Whether client messages are queued for :meth:`process_backlog`."""
-        return bool(self._queues)
+        return bool(self._queues) or (self._links6 is not None and self._links6.has_backlog)
 
     def process_backlog(self, now: float) -> None:
         """Handle the next batch of queued client messages."""
@@ -288,12 +332,16 @@ class Links:
             sockets = self._clients.get(name)
             if sockets is not None:
                 self._on_dhcp(sockets, now)
+        if self._links6 is not None:
+            self._links6.process_backlog(now)
 
     # --- interfaces -----------------------------------------------------------------------------
 
     def _on_change(self, now: float) -> None:
         deleted = self._monitor.drain()
         self.peers.on_deleted(deleted, now)
+        if self._links6 is not None:
+            self._links6.on_deleted(deleted, now)
         for sockets in list(self._clients.values()):
             if deleted is None or sockets.interface.index in deleted:
                 self._close_client(sockets)
@@ -304,22 +352,38 @@ class Links:
         """Open and close sockets to match the current state of the interfaces."""
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
         are_up = [self.peers.refresh(now)]
-        are_up += [self._refresh_client(name, now) for name in self.client_names]
+        interfaces = {name: get_interface(name) for name in self.client_names}
+        are_up += [self._refresh_client(name, interface, now) for name, interface in interfaces.items()]
+        are_up.append(self._refresh_dhcp6(interfaces, now))
+        if self.prefix_routes is not None:
+            self.prefix_routes.follow([each for each in interfaces.values() if each is not None], now)
         if all(are_up):
             self._rescan_at = now + DETECT_DEFAULTS_S if self._detect_defaults and self._clients else math.inf
 
-    def _refresh_client(self, name: str, now: float) -> bool:
-        interface = get_interface(name)
+    def _refresh_dhcp6(self, interfaces: dict[str, Interface | None], now: float) -> bool:
+        if self._policy().subnets6:
+            return self._load_dhcp6().refresh(interfaces, now)
+        if self._links6 is not None:
+            self._links6.refresh({}, now)
+            self._links6.close()
+            self._links6 = None
+        return True
+
+    def _refresh_client(self, name: str, interface: Interface | None, now: float) -> bool:
         sockets = self._clients.get(name)
-        fault = interface_fault(interface)
+        is_ipv6_only = self._is_ipv6_only(name, interface is not None and interface.ipv4 is not None)
+        fault = _IPV6_ONLY if is_ipv6_only else interface_fault(interface)
         if interface is not None and not fault:
             fault = _NO_IPV4 if not interface.ipv4 else _NO_POLICY if self._lacks_policy(interface) else ""
         if interface is None or fault:
             if sockets is not None:
                 self._close_client(sockets)
                 self._feed(e.ClientLinkDown(name), now)
-            self._states.note(name, fault)
-            return False
+            if is_ipv6_only:
+                self._states.by_name[name] = fault  # DHCPv6 logs the state of such a link
+            else:
+                self._states.note(name, fault)
+            return is_ipv6_only
         if sockets is not None and sockets.interface.index == interface.index:
             sockets.interface = interface
             self._report_client(sockets, now)

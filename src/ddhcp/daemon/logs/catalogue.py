@@ -333,6 +333,23 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event("client-link-up", _I, "A client interface is up and being served.", interface=INTERFACE),
     _event("client-link-down", _W, "A client interface is down or unusable.", interface=INTERFACE, because="cause"),
+    _event("dhcp6-link-up", _I, "DHCPv6 is served on a client interface.", interface=INTERFACE),
+    _event(
+        "dhcp6-link-down", _W, "DHCPv6 cannot be served on a client interface.", interface=INTERFACE, because="cause"
+    ),
+    _event(
+        "dhcp6-port-shared", _W, "Another DHCPv6 server or relay agent has UDP port 547 open on all interfaces.",
+        "Make sure that it does not serve this client interface.", interface=INTERFACE,
+    ),
+    _event(
+        "router-advertisement-missing", _W,
+        "No router advertisement on a served link has the M or O flag, so hosts do not ask for DHCPv6.",
+        interface=INTERFACE, because="cause", advice=ADVICE,
+    ),
+    _event(
+        "route-failed", _W, "The route to a delegated prefix could not be added or removed. It is retried.", error=ERROR
+    ),
+    _event("router-advertisement-heard", _I, "A router now advertises DHCPv6 on the link.", interface=INTERFACE),
     _event(
         "config-warning", _W, "A setting is valid but probably not intended, such as a router outside its subnet.",
         "Correct it, unless it is intended.", warning="file, line and reason",

@@ -1,4 +1,4 @@
-"""Drop root privileges permanently, keeping CAP_NET_BIND_SERVICE and CAP_NET_RAW."""
+"""Drop root privileges permanently, keeping CAP_NET_BIND_SERVICE, CAP_NET_RAW and, for routes, CAP_NET_ADMIN."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ from pathlib import Path
 from ...console.errors import StartError
 from ...system import libc
 
-CAP_NET_BIND_SERVICE, CAP_NET_RAW = 10, 13  # linux/capability.h
-# Needed to reopen port 67 and the raw sockets whenever an interface returns.
+CAP_NET_BIND_SERVICE, CAP_NET_ADMIN, CAP_NET_RAW = 10, 12, 13  # linux/capability.h
+# Needed to reopen ports 67 and 547 and the raw sockets whenever an interface returns.
 KEPT_CAPABILITIES = (CAP_NET_BIND_SERVICE, CAP_NET_RAW)
 _PR_SET_KEEPCAPS, _PR_CAPBSET_READ, _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS = 8, 23, 24, 38
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 4
 _CAPABILITY_VERSION_3 = 0x20080522
 _MAX_CAPABILITY = 63
+_capget = libc.function("capget", ctypes.c_char_p, ctypes.c_char_p)
 _capset = libc.function("capset", ctypes.c_char_p, ctypes.c_char_p)
 
 
@@ -60,35 +61,47 @@ def create_directories(paths: Iterable[Path], identity: Identity) -> None:
             os.chown(path, identity.uid, identity.gid)
 
 
-def drop_privileges(identity: Identity) -> None:
+def require_net_admin() -> None:
+    """Raise :class:`StartError` unless this process may change routes."""
+    data = ctypes.create_string_buffer(struct.calcsize("6I"))
+    libc.checked(_capget(struct.pack("Ii", _CAPABILITY_VERSION_3, 0), data))
+    if not struct.unpack_from("I", data.raw)[0] & 1 << CAP_NET_ADMIN:
+        raise StartError(
+            "dhcp.route-prefixes needs the capability CAP_NET_ADMIN; under systemd add it to AmbientCapabilities and "
+            "CapabilityBoundingSet (systemctl edit ddhcp@NAME), for a container use --cap-add NET_ADMIN"
+        )
+
+
+def drop_privileges(identity: Identity, *, changes_routes: bool = False) -> None:
     """Drop root privileges to ``identity``. Call before starting threads. Raises :class:`StartError`."""
+    kept = (*KEPT_CAPABILITIES, CAP_NET_ADMIN) if changes_routes else KEPT_CAPABILITIES
     try:
         if os.geteuid() == 0:
-            _drop_bounding_set()
+            _drop_bounding_set(kept)
             libc.prctl(_PR_SET_KEEPCAPS, 1)
             os.setgroups([])
             os.setresgid(identity.gid, identity.gid, identity.gid)
             os.setresuid(identity.uid, identity.uid, identity.uid)
         libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL)  # hooks get none
-        _keep_capabilities()
+        _keep_capabilities(kept)
         libc.prctl(_PR_SET_NO_NEW_PRIVS, 1)
     except OSError as error:
         raise StartError(f"cannot become user {identity.user}: {error.strerror}; leave --user out") from None
 
 
-def _drop_bounding_set() -> None:
+def _drop_bounding_set(kept: tuple[int, ...]) -> None:
     for capability in range(_MAX_CAPABILITY + 1):
         try:
             is_in = libc.prctl(_PR_CAPBSET_READ, capability) == 1
         except OSError:
             return  # past the last capability
-        if is_in and capability not in KEPT_CAPABILITIES:
+        if is_in and capability not in kept:
             libc.prctl(_PR_CAPBSET_DROP, capability)
 
 
-def _keep_capabilities() -> None:
-    """Set the permitted and effective capabilities to :data:`KEPT_CAPABILITIES`, with none inheritable."""
-    kept = sum(1 << capability for capability in KEPT_CAPABILITIES)
+def _keep_capabilities(capabilities: tuple[int, ...]) -> None:
+    """Set the permitted and effective capabilities, with none inheritable."""
+    kept = sum(1 << capability for capability in capabilities)
     head = struct.pack("Ii", _CAPABILITY_VERSION_3, 0)
     data = struct.pack("6I", kept & 0xFFFFFFFF, kept & 0xFFFFFFFF, 0, kept >> 32, kept >> 32, 0)
     libc.checked(_capset(head, data))

@@ -29,6 +29,7 @@ MAX_POSTPONED: Final = 1024
 _TRANSIENT: Final = (
     e.DhcpReceived, e.SwarmReceived, e.AddressProbed, e.RegistryAnswered, e.SendMemo, e.SendFailed, e.Wake, e.Start,
     e.ClockStoodStill, e.ClientLinkUp, e.ClientLinkDown, e.ServerLinkUp, e.ServerLinkDown, e.PeersNamed, e.StoreHealth,
+    e.Dhcp6Received, e.ClientLink6Up, e.ClientLink6Down,
 )  # fmt: skip
 
 
@@ -80,7 +81,7 @@ class GuardedNode:
             if not isinstance(event, _TRANSIENT) and len(self._postponed) < MAX_POSTPONED:
                 self._postponed.append(event)
             return []
-        if not isinstance(event, e.DhcpReceived):
+        if not isinstance(event, e.DhcpReceived) and not isinstance(event, e.Dhcp6Received):
             self._note_command(event)
         try:
             return self._node.handle(event, now)

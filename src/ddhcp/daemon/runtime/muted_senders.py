@@ -15,7 +15,7 @@ FORGIVEN_AFTER_S: Final = 3600.0
 
 
 class MutedSenders:
-    """A client is known by its hardware address, so that the others behind its relay are not affected."""
+    """A client is known by its hardware address or DUID, so that the others behind its relay are not affected."""
 
     def __init__(self) -> None:
         self._muted: dict[str, tuple[float, float]] = {}  # by sender: until when, and for how long
@@ -31,7 +31,7 @@ class MutedSenders:
         sender = sender_of(event)
         if not sender:
             return 0.0
-        seconds, longest_s = CLIENT_S if isinstance(event, e.DhcpReceived) else PEER_S
+        seconds, longest_s = PEER_S if isinstance(event, e.SwarmReceived) else CLIENT_S
         before = self._muted.pop(sender, None)
         if before is not None and now < before[0] + FORGIVEN_AFTER_S:
             seconds = min(2 * before[1], longest_s)
@@ -43,7 +43,11 @@ class MutedSenders:
 
 
 def sender_of(event: e.Event) -> str:
-    """Return a client's hardware address or a peer's IP address; "" if ``event`` is no packet."""
+    """Return a client's hardware address or DUID, or a peer's IP address; "" if ``event`` is no packet."""
     if isinstance(event, e.DhcpReceived):
         return event.data[28:34].hex(":")
+    if isinstance(event, e.Dhcp6Received):
+        from ...dhcp6.summary import summarise  # a DHCPv4 server does not load it
+
+        return summarise(event.data)[1].hex(":") or address_text(event.source.to_bytes(16, "big"))
     return address_text(event.source) if isinstance(event, e.SwarmReceived) else ""

@@ -1,0 +1,131 @@
+"""Notice a link on which no router tells hosts to use DHCPv6: no advertisement has the M or O flag (RFC 4861 4.2)."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+import socket
+import struct
+from collections.abc import Callable
+from typing import Final
+
+from ...logs.event_log import EventLog
+from ...runtime.exception_guard import Callback
+from ..client_link import BATCH
+from ..interfaces import Interface
+from .raw_sender import RawSender
+from .taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
+
+SOLICITATIONS: Final = 3  # RFC 4861 10, as the interval
+SOLICIT_EVERY_S: Final = 4.0
+SILENT_AFTER_S: Final = 3600.0  # twice the longest interval between advertisements
+NONE_HEARD: Final = "no router advertisement is heard"
+NO_FLAGS: Final = "the router advertisements have neither the M nor the O flag"
+_ADVICE: Final = "hosts will not ask for DHCPv6; set the M flag on the router (radvd: AdvManagedFlag on)"
+_ADVERTISEMENT: Final = 134
+_SOLICITATION: Final = bytes((133, 0, 0, 0, 0, 0, 0, 0))
+_FLAGS_AT: Final = 5
+_MANAGED_OR_OTHER: Final = 0xC0
+_ALL_ROUTERS: Final = b"\xff\x02" + bytes(13) + b"\x02"
+_ICMP6_FILTER: Final = 1  # RFC 3542 3.2; in Linux a set bit blocks its type
+_BLOCKED: Final = struct.pack("@8I", *(~(1 << _ADVERTISEMENT) >> at & 0xFFFFFFFF for at in range(0, 256, 32)))
+_ADVERTISEMENTS: Final = (
+    (BYTE, NEXT_HEADER_AT, int(socket.IPPROTO_ICMPV6), True),
+    (BYTE, PAYLOAD_AT, _ADVERTISEMENT, True),
+)
+
+
+class AdvertisementWatch:
+    """Listens on one interface, and solicits at the start and after a long silence. Raises OSError.
+
+    ``fault``: "" until the solicitations have gone unanswered. ``due_at``: when to call :meth:`run`.
+    """
+
+    def __init__(
+        self,
+        interface: Interface,
+        log: EventLog,
+        watch: Callable[[int, Callback], None],
+        unwatch: Callable[[int], None],
+        now: float,
+    ) -> None:
+        self._interface = interface
+        self._log = log
+        self._watch = watch
+        self._unwatch = unwatch
+        self.fault = ""
+        self.due_at = now
+        self._solicited = 0
+        self._has_heard_any = False
+        # Some programs on this host do not loop their advertisements back. A tap sees those too, but it costs time for
+        # every outgoing packet, so it is open only while an advertisement is missed.
+        self._tap: socket.socket | None = None
+        self._icmp = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
+        try:
+            self._icmp.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _BLOCKED)
+            self._icmp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
+        except OSError:
+            self._icmp.close()
+            raise
+        watch(self._icmp.fileno(), lambda now: self._read(self._icmp, 0, now))
+
+    def run(self, now: float) -> None:
+        """Send the next solicitation, or give up."""
+        if self._solicited == SOLICITATIONS:
+            self.due_at = math.inf
+            self.fault = NO_FLAGS if self._has_heard_any else NONE_HEARD
+            fields = {"interface": self._interface.name, "because": self.fault, "advice": _ADVICE}
+            self._log.write(logging.WARNING, "router-advertisement-missing", fields)
+            return
+        self._solicited += 1
+        self.due_at = now + SOLICIT_EVERY_S
+        with contextlib.suppress(OSError):  # the link is going down
+            self._open_tap()
+            self._solicit()
+
+    def _solicit(self) -> None:
+        """Solicit first from the unspecified address, since a solicitation makes routers take its sender for a host.
+
+        Some routers ignore that address or answer it late, so the last one has the link-local address.
+        """
+        source = self._interface.link_local if self._solicited == SOLICITATIONS else None
+        with contextlib.closing(RawSender()) as sender:
+            sender.send(source or bytes(16), _ALL_ROUTERS, socket.IPPROTO_ICMPV6, _SOLICITATION, self._interface.index)
+
+    def _open_tap(self) -> None:
+        if self._tap is None:
+            self._tap = tap = open_tap(self._interface.name, _ADVERTISEMENTS, PAYLOAD_AT + 8, sees_outgoing=True)
+            self._watch(tap.fileno(), lambda now: self._read(tap, PAYLOAD_AT, now))
+
+    def _close_tap(self) -> None:
+        if self._tap is not None:
+            self._unwatch(self._tap.fileno())
+            self._tap.close()
+            self._tap = None
+
+    def _read(self, sock: socket.socket, start: int, now: float) -> None:
+        for _ in range(BATCH):
+            try:
+                message = sock.recv(start + 8)[start:]
+            except OSError:
+                return
+            if len(message) > _FLAGS_AT and message[0] == _ADVERTISEMENT:
+                if message[_FLAGS_AT] & _MANAGED_OR_OTHER:
+                    self._on_advertised(now)
+                    return
+                self._has_heard_any = True
+                self.fault = self.fault and NO_FLAGS
+
+    def _on_advertised(self, now: float) -> None:
+        if self.fault:
+            self._log.write(logging.INFO, "router-advertisement-heard", {"interface": self._interface.name})
+        self.fault, self._solicited, self._has_heard_any = "", 0, False
+        self.due_at = now + SILENT_AFTER_S
+        self._close_tap()
+
+    def close(self) -> None:
+        """Close the sockets."""
+        self._close_tap()
+        self._unwatch(self._icmp.fileno())
+        self._icmp.close()

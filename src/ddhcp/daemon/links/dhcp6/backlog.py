@@ -1,0 +1,63 @@
+"""Prioritise DHCPv6 messages under overload: clients that extend a lease, then those that were offered one."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+
+from ....core.events import Dhcp6Received
+from ....dhcp6.constants import INFORMATION_REQUEST, REBIND, RENEW, SOLICIT
+from ....dhcp6.summary import summarise
+from ..receive_queue import AT_ONCE, FLOOD_BATCH, KNOWN_AT_ONCE, MAX_WAITING, SHARE
+
+_Queue = deque[tuple[Dhcp6Received, float]]  # with the time of receipt
+
+
+class Backlog:
+    """The priority queues of one client interface. ``dropped`` counts overflows."""
+
+    def __init__(self) -> None:
+        self._renewing: _Queue = deque()
+        self._requesting: _Queue = deque()
+        self._new: _Queue = deque()
+        self._others: _Queue = deque()  # beyond their client's quota
+        self._shares: dict[tuple[int, bytes], int] = {}
+        self.dropped = 0
+
+    def __len__(self) -> int:
+        return len(self._renewing) + len(self._requesting) + len(self._new) + len(self._others)
+
+    def put(self, events: Iterable[Dhcp6Received], now: float) -> None:
+        """Queue messages by priority."""
+        shares = self._shares
+        for event in events:
+            key = summarise(event.data)
+            kind = key[0]
+            taken = shares[key] = shares.get(key, 0) + 1
+            if taken > SHARE:
+                queue = self._others
+            elif kind in (SOLICIT, INFORMATION_REQUEST):
+                queue = self._new
+            else:
+                queue = self._renewing if kind in (RENEW, REBIND) else self._requesting
+            if len(queue) < MAX_WAITING:
+                queue.append((event, now))
+            else:
+                self.dropped += 1
+
+    def take(self, now: float, *, is_flooded: bool) -> list[Dhcp6Received]:
+        """Pop the next batch, in which every queue has a part. ``is_flooded``: the socket could not be drained."""
+        events: list[Dhcp6Received] = []
+        for queue, most in (
+            (self._renewing, KNOWN_AT_ONCE),
+            (self._requesting, KNOWN_AT_ONCE),
+            (self._new, AT_ONCE),
+            (self._others, AT_ONCE),
+        ):
+            room = FLOOD_BATCH if is_flooded and queue is not self._renewing else max(FLOOD_BATCH, most - len(events))
+            for _ in range(min(len(queue), room)):
+                event, since = queue.popleft()
+                event.waited_s += now - since
+                events.append(event)
+        self._shares.clear()
+        return events

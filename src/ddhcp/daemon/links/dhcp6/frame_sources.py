@@ -1,0 +1,58 @@
+"""Learn the MAC addresses of DHCPv6 clients on a link.
+
+A UDP socket does not tell a frame's source, and the neighbour table does not know a client before the first reply. So
+a packet socket gets a copy of the headers. The message itself still passes the firewall and the kernel's checks.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from typing import Final
+
+from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
+from ..client_link import enlarge_buffer
+from ..datagrams import Slots
+from .taps import BYTE, HALF, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
+
+MAX_REMEMBERED: Final = 16384  # in each of two generations; more than the UDP socket's buffer holds
+_BATCH: Final = 256
+_SOURCE_ADDRESS: Final = struct.Struct("8x16s")  # the start of an IPv6 header
+_SOURCE_MAC: Final = struct.Struct("12x6s2x")  # struct sockaddr_ll
+_FROM_CLIENTS: Final = (
+    (BYTE, NEXT_HEADER_AT, int(socket.IPPROTO_UDP), True),
+    (HALF, PAYLOAD_AT + 2, SERVER_PORT, True),
+    (BYTE, PAYLOAD_AT + 8, RELAY_FORWARD, False),
+)
+
+
+class FrameSources:
+    """The latest MAC address of each IPv6 address that has sent to port 547 on an Ethernet. Raises OSError."""
+
+    def __init__(self, name: str) -> None:
+        self.socket = open_tap(name, _FROM_CLIENTS, _SOURCE_ADDRESS.size, sees_outgoing=False)
+        enlarge_buffer(self.socket)
+        self._descriptor = self.socket.fileno()
+        self._slots = Slots(_BATCH, _SOURCE_ADDRESS.size, _SOURCE_MAC.size)
+        self._recent: dict[bytes, bytes] = {}
+        self._older: dict[bytes, bytes] = {}
+
+    def learn(self) -> None:
+        """Read the pending frames, which include those of all datagrams that were read before."""
+        slots = self._slots
+        for _ in range(MAX_REMEMBERED // _BATCH):
+            try:
+                count = len(slots.receive(self._descriptor))
+            except OSError:  # the interface went down, which netlink reports too
+                return
+            if len(self._recent) >= MAX_REMEMBERED:
+                self._older, self._recent = self._recent, {}
+            addresses = _SOURCE_ADDRESS.iter_unpack(slots.payload[: count * _SOURCE_ADDRESS.size])
+            for (address,), (mac,) in zip(addresses, slots.socket_addresses(count, _SOURCE_MAC), strict=True):
+                self._recent[address] = mac
+            if count < _BATCH:
+                return
+
+    def mac_of(self, address: bytes) -> bytes:
+        """Return the MAC address from which ``address`` has sent, or b""."""
+        return self._recent.get(address) or self._older.get(address, b"")

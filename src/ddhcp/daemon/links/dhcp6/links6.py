@@ -1,0 +1,284 @@
+"""Open and close port 547 as client interfaces change, and pass DHCPv6 messages to and from the core."""
+
+from __future__ import annotations
+
+import logging
+import math
+import selectors
+import socket
+import struct
+from collections.abc import Callable, Iterable, MutableMapping
+from functools import partial
+from typing import Final
+
+from ....console.errors import StartError
+from ....core import events as e
+from ....core.effects import SendDhcp6
+from ....core.policy import Policy
+from ....dhcp6.constants import SERVER_PORT
+from ....system.clock import boot_time
+from ...logs.event_log import EventLog
+from ...runtime.exception_guard import Callback
+from ..client_link import BATCH
+from ..dhcp6_status import Dhcp6Status
+from ..interfaces import Interface, get_interface
+from ..ipv6 import diagnose_link_local
+from ..link_states import UP, LinkStates, interface_fault
+from ..receive_queue import READ_FOR_S
+from .advertisements import AdvertisementWatch
+from .backlog import Backlog
+from .frame_sources import FrameSources
+from .raw_sender import RawSender
+from .server_socket import ServerSocket, describe_error
+from .subnets import is_link_local, subnets_on
+
+_UDP_HEADER: Final = struct.Struct("!HHHxx")
+
+
+class Links6:
+    """Serves DHCPv6 on the client interfaces, under the ``policy`` in force. ``feed`` receives all link events."""
+
+    def __init__(
+        self,
+        selector: selectors.BaseSelector,
+        log: EventLog,
+        feed: Callable[[e.Event, float], None],
+        counters: MutableMapping[str, int],
+        policy: Callable[[], Policy],
+    ) -> None:
+        self._selector = selector
+        self._log = log
+        self._feed = feed
+        self._counters = counters
+        self._policy = policy
+        self._states = LinkStates("dhcp6", log, counters)
+        self._sockets: dict[str, ServerSocket] = {}
+        self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
+        self._backlogs: dict[str, Backlog] = {}  # per overloaded interface
+        self._watches: dict[str, AdvertisementWatch] = {}
+        self._routed: RawSender | None = None
+        self._faults: dict[str, str] = {}  # of the interfaces that are up, but not served
+        self._expected: set[str] = set()  # where such a fault concerns the operator
+
+    def status(self) -> Dhcp6Status:
+        """Return the state of the interfaces."""
+        down = {name: why for name, why in self._faults.items() if name in self._expected or not self._sockets}
+        unadvertised = {name: watch.fault for name, watch in self._watches.items() if watch.fault}
+        return Dhcp6Status(tuple(sorted(self._sockets)), down, unadvertised)
+
+    def open_at_start(self, names: Iterable[str]) -> None:
+        """Open the interfaces that are ready. Raises :class:`StartError`."""
+        for name in names:
+            interface = get_interface(name)
+            if interface is not None and interface.is_up and _has_address(interface):
+                try:
+                    self._open(interface)
+                except OSError as error:
+                    raise StartError(f"client interface {name}: {describe_error(error)}") from None
+
+    def announce(self, now: float) -> None:
+        """Report the open interfaces to a new core."""
+        self._reported.clear()
+        for port in self._sockets.values():
+            self._report(port.interface, now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`refresh` is next due."""
+        due_at = math.inf
+        for watch in self._watches.values():
+            due_at = min(due_at, watch.due_at)
+        return due_at
+
+    def close(self) -> None:
+        """Close all sockets."""
+        for name in list(self._sockets):
+            self._close(name)
+        if self._routed is not None:
+            self._routed.close()
+
+    # --- datagrams ------------------------------------------------------------------------------
+
+    def send(self, effect: SendDhcp6) -> None:
+        """Queue a message until :meth:`flush`, if its link is up. Raises OSError."""
+        port = self._sockets.get(effect.link)
+        if port is None:
+            return
+        if self._is_routed(port.interface) and not is_link_local(effect.address):
+            source = port.source_for(effect.address)
+            if source is not None:
+                self._send_routed(effect, source)
+                return
+        port.send(effect)
+
+    def _send_routed(self, effect: SendDhcp6, source: bytes) -> None:
+        if self._routed is None:
+            self._routed = RawSender()
+        datagram = _UDP_HEADER.pack(SERVER_PORT, effect.port, _UDP_HEADER.size + len(effect.payload)) + effect.payload
+        self._routed.send(source, effect.address.to_bytes(16, "big"), socket.IPPROTO_UDP, datagram)
+
+    def _is_routed(self, interface: Interface) -> bool:
+        """Whether replies may leave by another interface. The macvlan device of a virtual address has no routes."""
+        return bool(interface.parent) or interface.name in self._policy().relay_interfaces
+
+    def flush(self) -> None:
+        """Send all queued messages."""
+        for port in self._sockets.values():
+            for error in port.flush():
+                self._states.send_failed(error)
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether messages are queued for :meth:`process_backlog`."""
+        return bool(self._backlogs)
+
+    def process_backlog(self, now: float) -> None:
+        """Handle the next batch of queued messages."""
+        for name in list(self._backlogs):
+            self._on_readable(self._sockets[name], now)
+
+    def _on_readable(self, port: ServerSocket, now: float) -> None:
+        events = self._receive(port)
+        if len(events) == BATCH or port.interface.name in self._backlogs:
+            events = self._prioritize(port, events, now)
+        feed = self._feed
+        for event in events:
+            feed(event, now)
+
+    def _receive(self, port: ServerSocket) -> list[e.Dhcp6Received]:
+        try:
+            events = port.receive()
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return []
+        if port.oversized:
+            self._counters["daemon.oversized"] += port.oversized
+            port.oversized = 0
+        return events
+
+    def _prioritize(self, port: ServerSocket, events: list[e.Dhcp6Received], now: float) -> list[e.Dhcp6Received]:
+        """Drain an overloaded socket into its backlog, and return the messages to handle first."""
+        name = port.interface.name
+        backlog = self._backlogs.get(name)
+        if backlog is None:
+            backlog = self._backlogs[name] = Backlog()
+        backlog.put(events, now)
+        until = boot_time() + READ_FOR_S
+        while len(events) == BATCH and boot_time() < until:
+            events = self._receive(port)
+            backlog.put(events, now)
+        events = backlog.take(now, is_flooded=len(events) == BATCH)
+        self._counters["daemon.crowded_out"] += backlog.dropped
+        backlog.dropped = 0
+        if not backlog:
+            del self._backlogs[name]
+        return events
+
+    # --- interfaces -----------------------------------------------------------------------------
+
+    def on_deleted(self, indices: set[int] | None, now: float) -> None:
+        """Close the sockets of deleted interfaces; of all if ``indices`` is None."""
+        for name, port in list(self._sockets.items()):
+            if indices is None or port.interface.index in indices:
+                self._take_down(name, now)
+
+    def refresh(self, interfaces: dict[str, Interface | None], now: float) -> bool:
+        """Serve just these interfaces. Return whether nothing has to be retried."""
+        for name in [name for name in (*self._states.by_name, *self._sockets) if name not in interfaces]:
+            self._take_down(name, now)
+            self._states.by_name.pop(name, None)
+        self._faults.clear()
+        self._expected.clear()
+        are_settled = [self._refresh(name, interface, now) for name, interface in interfaces.items()]
+        return all(are_settled)
+
+    def _refresh(self, name: str, interface: Interface | None, now: float) -> bool:
+        if interface is None or not interface.is_up:
+            self._take_down(name, now)
+            self._states.note(name, interface_fault(interface))
+            return False
+        has_subnet = bool(subnets_on(self._policy(), interface))
+        if has_subnet or interface.ipv4 is None:
+            self._expected.add(name)
+        if not _has_address(interface):  # netlink tells when it has one
+            self._fail(name, diagnose_link_local(name, interface.mtu, user="DHCPv6"), now)
+            return True
+        port = self._sockets.get(name)
+        try:
+            if port is None or port.interface.index != interface.index:
+                self._take_down(name, now)
+                port = self._open(interface)
+            self._watch_advertisements(interface, has_subnet and interface.link_local is not None, now)
+        except OSError as error:
+            self._expected.add(name)
+            self._fail(name, describe_error(error), now)
+            return False
+        port.interface = interface
+        self._states.note(name, UP)
+        self._report(interface, now)
+        return True
+
+    def _fail(self, name: str, fault: str, now: float) -> None:
+        self._take_down(name, now)
+        self._faults[name] = fault
+        self._states.note(name, fault)
+
+    def _watch_advertisements(self, interface: Interface, is_wanted: bool, now: float) -> None:
+        name = interface.name
+        watch = self._watches.get(name)
+        if not is_wanted:
+            self._close_watch(name)
+            return
+        if watch is None:
+            watch = self._watches[name] = AdvertisementWatch(interface, self._log, self._watch, self._unwatch, now)
+        if watch.due_at <= now:
+            watch.run(now)
+
+    def _open(self, interface: Interface) -> ServerSocket:
+        port = self._sockets[interface.name] = ServerSocket(interface)
+        if port.shares_port:
+            self._log.write(logging.WARNING, "dhcp6-port-shared", {"interface": interface.name})
+        self._watch(port.udp.fileno(), partial(self._on_readable, port))
+        if port.frames is not None:  # or the frames that a firewall keeps from the port would fill its buffer
+            self._watch(port.frames.socket.fileno(), partial(_learn, port.frames))
+        return port
+
+    def _report(self, interface: Interface, now: float) -> None:
+        link_local = int.from_bytes(interface.link_local or b"", "big")
+        link = e.ClientLink6(interface.name, interface.mac or bytes(6), link_local, interface.ipv6)
+        if self._reported.get(link.name) != link:
+            self._reported[link.name] = link
+            self._feed(e.ClientLink6Up(link), now)
+
+    def _take_down(self, name: str, now: float) -> None:
+        if name in self._sockets:
+            self._close(name)
+        if self._reported.pop(name, None) is not None:
+            self._feed(e.ClientLink6Down(name), now)
+
+    def _close(self, name: str) -> None:
+        port = self._sockets.pop(name)
+        self._backlogs.pop(name, None)
+        self._close_watch(name)
+        self._unwatch(port.udp.fileno())
+        if port.frames is not None:
+            self._unwatch(port.frames.socket.fileno())
+        port.close()
+
+    def _close_watch(self, name: str) -> None:
+        if name in self._watches:
+            self._watches.pop(name).close()
+
+    def _watch(self, descriptor: int, callback: Callback) -> None:
+        self._selector.register(descriptor, selectors.EVENT_READ, callback)
+
+    def _unwatch(self, descriptor: int) -> None:
+        self._selector.unregister(descriptor)
+
+
+def _has_address(interface: Interface) -> bool:
+    """Return whether replies have a source. A tunnel for relay agents may lack a link-local address."""
+    return interface.link_local is not None or (not interface.mac and bool(interface.ipv6))
+
+
+def _learn(frames: FrameSources, now: float) -> None:
+    frames.learn()

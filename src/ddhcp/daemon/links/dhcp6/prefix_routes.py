@@ -1,0 +1,215 @@
+"""Keep a kernel route to each delegated prefix that the lease table has as leased, on every server that stores it.
+
+Changed records, expiry times and a periodic comparison with the kernel only say which prefixes to look at. What is done
+depends on the lease table alone. The routes outlast the daemon, so that a restart interrupts no traffic.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+from collections.abc import Callable, Iterable
+from ipaddress import IPv6Network
+from itertools import islice
+from typing import Final
+
+from ....core import effects as f
+from ....core.ipv6.binding import Binding6, read_binding
+from ....core.ipv6.prefix import lease_text
+from ....core.ipv6.slot_plan import NO_SUBNET
+from ....core.ipv6.slots import slot_of
+from ....core.policy import Policy
+from ....core.pool import FIRST_SLOT
+from ....core.records import StoredLease
+from ....core.state.timers import Timers
+from ...logs.event_log import EventLog
+from ..interfaces import Interface
+from .route_table import Destination, Hop, RouteTable
+from .subnets import is_link_local, subnets_on
+
+AT_ONCE: Final = 128  # prefixes looked at between two batches of client messages
+# A comparison restores the routes that another program has removed. With many routes it is rarer, to bound its cost.
+COMPARE_EVERY_S: Final = 30.0
+COMPARE_EVERY_S_PER_ROUTE: Final = 0.002
+SOONER_AFTER_CHANGE: Final = 30  # times, when an interface or the policy has changed
+_HELD: Final = ("leased", "kept")
+
+
+class PrefixRoutes:
+    """``lease_at(slot)``: the current record of a slot, or None. ``policy()``: the policy in force."""
+
+    def __init__(
+        self,
+        table: RouteTable,
+        lease_at: Callable[[int], StoredLease | None],
+        policy: Callable[[], Policy],
+        log: EventLog,
+    ) -> None:
+        self._table = table
+        self._lease_at = lease_at
+        self._policy = policy
+        self._log = log
+        self._held: dict[int, Destination] = {}  # by slot: the prefixes that have a client
+        self._installed: dict[Destination, Hop] = {}
+        self._due: dict[Destination, None] = {}
+        self._expiries: Timers[int] = Timers()  # by slot
+        self._failed: dict[Destination | None, str] = {}  # None: the table could not be read
+        self._links: list[int] = []  # the indices of the client interfaces that are up
+        self._own_links: set[int] = set()  # of all
+        self._link_of: dict[int, int] = {}  # by subnet
+        self._relay_hops: dict[int, Hop | None] = {}  # until the next comparison
+        self._compared_at = -math.inf
+        self._compare_at = math.inf
+
+    def __len__(self) -> int:
+        return len(self._installed)
+
+    @property
+    def error(self) -> str:
+        """Why a route is missing or stale; "" if none is."""
+        return next(iter(self._failed.values()), "")
+
+    def on_row(self, effect: f.StoreEffect) -> None:
+        """Take note of a change of the lease store."""
+        if isinstance(effect, f.SaveLease):
+            self.note(effect.lease)
+        elif isinstance(effect, f.ForgetLease):
+            self._note_slot(effect.address)
+
+    def on_hook(self, arguments: tuple[str, ...]) -> None:
+        """Take note of a release, which changes no record until the replicas agree."""
+        if arguments[0] == "release6" and "/" in arguments[1]:
+            prefix = IPv6Network(arguments[1])
+            self._due[int(prefix.network_address), prefix.prefixlen] = None
+
+    def note(self, row: StoredLease) -> None:
+        """Take note of a new or restored lease record."""
+        if row.address < FIRST_SLOT:
+            return
+        self._note_slot(row.address)
+        binding = read_binding(row.identity, row.relay_info)
+        if binding.is_prefix:
+            self._due[binding.address, binding.length] = None
+
+    def _note_slot(self, slot: int) -> None:
+        if slot in self._held:
+            self._due[self._held[slot]] = None
+
+    def follow(self, interfaces: Iterable[Interface], now: float) -> None:
+        """Take note of the client interfaces, after a change of any interface or of the policy."""
+        policy = self._policy()
+        self._links, self._own_links, self._link_of = [], set(), {}
+        for interface in interfaces:
+            self._own_links.add(interface.index)
+            if interface.is_up:
+                self._links.append(interface.index)
+                self._link_of = dict.fromkeys(subnets_on(policy, interface), interface.index) | self._link_of
+        self._compare_at = max(now, self._compared_at + self._interval_s() / SOONER_AFTER_CHANGE)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due."""
+        return 0.0 if self._due else min(self._compare_at, self._expiries.next_at())
+
+    def run(self, now: float) -> None:
+        """Bring some routes in step with the lease table."""
+        was_failing = bool(self._failed)
+        if now >= self._compare_at:
+            self._compare(now)
+        while (slot := self._expiries.pop(now)) is not None:
+            self._note_slot(slot)
+        for destination in list(islice(self._due, AT_ONCE)):
+            del self._due[destination]
+            self._failed.pop(destination, None)
+            try:
+                self._update(destination, self._running_binding(destination, now))
+            except OSError as error:
+                self._failed[destination] = f"{lease_text(*destination)}: {_describe(error)}"
+        if self._failed and not was_failing:
+            self._log.write(logging.WARNING, "route-failed", {"error": self.error})
+
+    def close(self) -> None:
+        """Release the netlink socket."""
+        self._table.close()
+
+    def _interval_s(self) -> float:
+        return max(COMPARE_EVERY_S, COMPARE_EVERY_S_PER_ROUTE * len(self._held))
+
+    def _compare(self, now: float) -> None:
+        self._compared_at, self._compare_at = now, now + self._interval_s()
+        self._relay_hops.clear()
+        self._failed.pop(None, None)
+        try:
+            routes = self._table.read()
+        except OSError as error:
+            self._failed[None] = f"the routing table cannot be read: {_describe(error)}"
+            return
+        self._installed = {to: hop for to, hop in routes.items() if self._is_ours(to, hop)}
+        self._due |= dict.fromkeys((*self._installed, *self._held.values(), *filter(None, self._failed)))
+
+    def _is_ours(self, destination: Destination, hop: Hop) -> bool:
+        """Tell a route from those of another daemon on this host, which has other interfaces and pools."""
+        if destination in self._installed or hop.interface in self._own_links:
+            return True
+        plan = self._policy().slots
+        return plan is not None and plan.slot_of(*destination) is not None
+
+    def _running_binding(self, destination: Destination, now: float) -> Binding6 | None:
+        """Return the binding of a prefix while it is leased, and look again when it is due to expire."""
+        slot = slot_of(*destination)
+        row = self._lease_at(slot)
+        binding = read_binding(row.identity, row.relay_info) if row is not None and row.state in _HELD else None
+        if row is None or binding is None or (binding.address, binding.length) != destination:
+            if self._held.get(slot) == destination:
+                del self._held[slot]
+                self._expiries.cancel(slot)
+            return None
+        self._held[slot] = destination
+        if row.state != "leased" or row.expires_at <= now:
+            return None
+        self._expiries.set(slot, row.expires_at)
+        return binding
+
+    def _update(self, destination: Destination, binding: Binding6 | None) -> None:
+        hop = None if binding is None else self._hop_to(binding)
+        if hop == self._installed.get(destination):
+            return
+        if hop is None:
+            self._table.remove(destination)
+            del self._installed[destination]
+        else:
+            self._table.put(destination, hop)
+            self._installed[destination] = hop
+
+    def _hop_to(self, binding: Binding6) -> Hop | None:
+        """Return the next hop to a prefix; None if its router is on no link of this host."""
+        address = binding.next_hop
+        if not address:
+            return None
+        if not is_link_local(address):
+            if address not in self._relay_hops:
+                self._relay_hops[address] = self._table.hop_towards(address)
+            return self._relay_hops[address]
+        subnet = self._subnet_of(binding)
+        if subnet != NO_SUBNET and not binding.is_relayed:
+            return Hop(address, self._link_of[subnet]) if subnet in self._link_of else None
+        before = self._installed.get((binding.address, binding.length))
+        if before is not None and before.address == address:
+            return before  # its subnet has left the policy
+        if len(self._own_links) > 1:
+            raise OSError("the link of its next hop is unknown; let its relay agent send from a global address")
+        return Hop(address, self._links[0]) if self._links else None
+
+    def _subnet_of(self, binding: Binding6) -> int:
+        plan = self._policy().slots
+        if plan is None:
+            return NO_SUBNET
+        slot = plan.slot_of(binding.address, binding.length)
+        run = None if slot is None else plan.run_at(slot)
+        return NO_SUBNET if run is None else plan.pools[run.pool].subnet
+
+
+def _describe(error: OSError) -> str:
+    if isinstance(error, PermissionError):
+        return "changing routes needs the capability CAP_NET_ADMIN in the host's network namespace"
+    return os.strerror(error.errno) if error.errno else str(error)

@@ -1,0 +1,147 @@
+"""UDP port 547 on one client interface."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import struct
+import sys
+import time
+from typing import Final
+
+from ....core.effects import SendDhcp6
+from ....core.events import Dhcp6Received
+from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
+from ..client_link import BATCH, MAX_DHCP_BYTES, MAX_REPLY_BYTES, enlarge_buffer
+from ..datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
+from ..interfaces import Interface
+from ..server_port import bind_server_port
+from .frame_sources import FrameSources
+
+# RFC 8415 7.1: All_DHCP_Relay_Agents_and_Servers, and All_DHCP_Servers.
+_GROUPS: Final = ("ff02::1:2", "ff05::1:3")
+MAX_RELAYS: Final = 8192  # per interface; beyond that, the kernel chooses the source of a reply to the oldest
+_FRESH_S: Final = 0.05  # shorter queueing delays are ignored
+_MSG_TRUNC: Final = int(socket.MSG_TRUNC)
+_MULTICAST: Final = 0xFF
+_ANY: Final = bytes(16)
+_AF_INET6: Final = socket.htons(socket.AF_INET6)  # only the family of a sockaddr is in host byte order
+# struct sockaddr_in6. The interface to which the socket is bound gives a link-local address its scope.
+_NAME: Final = struct.Struct("!HH4x16s4x")
+_SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(20)
+_PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}s16si")  # the header and in6_pktinfo: own address, interface
+_PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, int(socket.IPPROTO_IPV6), socket.IPV6_PKTINFO)
+_RECEIVED_INFO: Final = struct.Struct(f"@{HEADER.size}sll{HEADER.size}s16s{_SENT_CONTROL_BYTES - HEADER.size - 16}x")
+_RECEIVED_BYTES: Final = STAMP.size + _PACKET_INFO.size
+
+
+class ServerSocket:
+    """Receives and sends DHCPv6 messages in batches. Raises OSError if it cannot be opened.
+
+    ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``. ``frames``: None without Ethernet.
+    """
+
+    def __init__(self, interface: Interface) -> None:
+        self.interface = interface
+        self.oversized = 0
+        self.frames: FrameSources | None = None
+        self.udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        try:
+            self.frames = FrameSources(interface.name) if interface.mac else None
+            self.shares_port = self._bind()
+        except OSError:
+            self.close()
+            raise
+        self._descriptor = self.udp.fileno()
+        self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _NAME.size, _RECEIVED_INFO.size)
+        self._replies = SendQueue(self.udp, BATCH, MAX_REPLY_BYTES, _NAME.size, _SENT_CONTROL_BYTES)
+        self._asked_at: dict[int, bytes] = {}  # by relay agent: the address of this host to which it last sent
+        self._source = b""
+
+    def _bind(self) -> bool:
+        udp, index = self.udp, self.interface.index
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self.interface.name.encode())
+        udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+        udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
+        enlarge_buffer(udp)
+        enable_timestamps(udp)
+        for group in _GROUPS:
+            request = socket.inet_pton(socket.AF_INET6, group) + index.to_bytes(4, sys.byteorder)
+            udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, request)
+        return bind_server_port(udp, SERVER_PORT)
+
+    def receive(self) -> list[Dhcp6Received]:
+        """Read up to ``BATCH`` pending datagrams. Raises OSError."""
+        slots, name, frames = self._incoming, self.interface.name, self.frames
+        received = slots.receive(self._descriptor)
+        sources = slots.socket_addresses(len(received), _NAME)
+        infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
+        payload = slots.payload
+        events = []
+        start = 0
+        wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
+        may_be_late = True  # once one datagram is fresh, all later ones are
+        has_learnt = False
+        for (control_size, flags, length), (_, port, source), info in zip(received, sources, infos, strict=True):
+            if flags & _MSG_TRUNC:
+                self.oversized += 1
+            else:
+                data: bytes = payload[start : start + length].tobytes()
+                late_s, mac, sender = 0.0, b"", int.from_bytes(source, "big")
+                stamp, seconds, nanoseconds, header, to = info
+                if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
+                    to = _ANY
+                elif may_be_late:
+                    late_s = queueing_delay_s(stamp, seconds, nanoseconds, wall_now)
+                    may_be_late = late_s >= _FRESH_S
+                is_multicast = to == _ANY or to[0] == _MULTICAST
+                if data and data[0] == RELAY_FORWARD:
+                    self._note_relay(sender, _ANY if is_multicast else to)
+                elif frames is not None:
+                    if not has_learnt:
+                        frames.learn()
+                        has_learnt = True
+                    mac = frames.mac_of(source)
+                events.append(Dhcp6Received(name, data, sender, port, is_multicast, mac, late_s))
+            start += MAX_DHCP_BYTES
+        return events
+
+    def _note_relay(self, relay: int, own: bytes) -> None:
+        asked_at = self._asked_at
+        if asked_at.get(relay) != own:
+            asked_at[relay] = own
+            if len(asked_at) > MAX_RELAYS:
+                del asked_at[next(iter(asked_at))]
+
+    def source_for(self, relay: int) -> bytes | None:
+        """Return the unicast address to which a relay agent has sent, from which its firewall expects the reply."""
+        own = self._asked_at.get(relay, _ANY)
+        return None if own == _ANY else own
+
+    def send(self, effect: SendDhcp6) -> None:
+        """Queue a message until :meth:`flush`. Raises OSError."""
+        source = self._asked_at.get(effect.address, _ANY)
+        if source != self._source:
+            self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, source, self.interface.index))
+            self._source = source
+        self._replies.add(effect.payload, _NAME.pack(_AF_INET6, effect.port, effect.address.to_bytes(16, "big")))
+
+    def flush(self) -> list[OSError]:
+        """Send the queued messages, and return one error per lost message."""
+        return self._replies.flush()
+
+    def close(self) -> None:
+        """Close the sockets."""
+        self.udp.close()
+        if self.frames is not None:
+            self.frames.socket.close()
+
+
+def describe_error(error: OSError) -> str:
+    """Describe why port 547 could not be opened, and the remedy."""
+    if error.errno == errno.EADDRINUSE:
+        return f"UDP port {SERVER_PORT} is taken by another DHCPv6 server or relay agent; stop that one first"
+    if error.errno in (errno.EPERM, errno.EACCES):
+        return f"{error.strerror}; DHCPv6 needs root or the capabilities CAP_NET_RAW and CAP_NET_BIND_SERVICE"
+    return error.strerror or str(error)

@@ -1,0 +1,24 @@
+"""Tell which IPv6 subnets and addresses are on an interface's own link."""
+
+from __future__ import annotations
+
+from ....core.policy import Policy
+from ..interfaces import Interface
+
+
+def is_link_local(address: int) -> bool:
+    """Return whether an address is in fe80::/10."""
+    return address >> 118 == 0xFE80 >> 6
+
+
+def subnets_on(policy: Policy, interface: Interface) -> set[int]:
+    """Return the positions in ``policy.subnets6`` of the subnets that name the interface or contain its addresses."""
+    plan = policy.slots
+    if plan is None:
+        return set()
+    addressed = {plan.subnet_at(address) for address, _ in interface.ipv6}
+    return {
+        number
+        for number, subnet in enumerate(policy.subnets6)
+        if subnet.interface == interface.name or (number in addressed and not subnet.interface)
+    }

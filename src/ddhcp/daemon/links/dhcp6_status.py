@@ -1,0 +1,21 @@
+"""What the DHCPv6 driver reports to the health checks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True)
+class Dhcp6Status:
+    """The state of DHCPv6 on the client interfaces; all empty without IPv6 subnets.
+
+    ``up``: where port 547 is open. ``down``: by interface, why it is not, though it should be. ``unadvertised``: by
+    interface, why its hosts will not ask. ``routes``: the number of routes to delegated prefixes.
+    """
+
+    up: tuple[str, ...] = ()
+    down: Mapping[str, str] = field(default_factory=dict)
+    unadvertised: Mapping[str, str] = field(default_factory=dict)
+    routes: int = 0
+    route_error: str = ""

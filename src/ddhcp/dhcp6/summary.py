@@ -1,0 +1,31 @@
+"""Tell the type and sender of a DHCPv6 message without decoding it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from .constants import OPT_CLIENT_ID, OPT_RELAY_MESSAGE, RELAY_FORWARD
+
+_RELAY_HEADER: Final = 34
+_CLIENT_HEADER: Final = 4
+_MAX_OPTIONS: Final = 64  # looked at in all levels together
+
+
+def summarise(data: bytes) -> tuple[int, bytes]:
+    """Return the type and DUID of the innermost message. The DUID is b"" if it cannot be found."""
+    kind, at, size = 0, 0, len(data)
+    is_at_message = True
+    for _ in range(_MAX_OPTIONS):
+        if is_at_message and at < size:
+            kind = data[at]
+            at += _RELAY_HEADER if kind == RELAY_FORWARD else _CLIENT_HEADER
+        if at + 4 > size:
+            break
+        code, length = data[at] << 8 | data[at + 1], data[at + 2] << 8 | data[at + 3]
+        at += 4
+        if code == OPT_CLIENT_ID and kind != RELAY_FORWARD:
+            return kind, data[at : at + length]
+        is_at_message = code == OPT_RELAY_MESSAGE and kind == RELAY_FORWARD
+        if not is_at_message:
+            at += length
+    return kind, b""
