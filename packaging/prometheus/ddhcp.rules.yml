@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: "Subnet {{ $labels.subnet }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           description: "New clients get no lease once all dynamic addresses are in use. Enlarge the range or shorten the leases."
+      - alert: DdhcpPool6NearlyFull
+        expr: 1 - ddhcp_dhcp6_pool_free / ddhcp_dhcp6_pool_size > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.pool }} of {{ $labels.subnet }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: "New DHCPv6 clients get nothing once it is full. Enlarge the range or prefix pool, or shorten the leases."
       - alert: DdhcpClientsWaiting
         expr: ddhcp_clients_waiting > 0
         for: 2m
@@ -66,7 +73,7 @@ groups:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
           description: "Known leases are still renewed. If the peer is off and will stay off, ddhcpctl peer-down takes over its free addresses."
       - alert: DdhcpLeasesUnreplicated
-        expr: ddhcp_leases_unreplicated > 0
+        expr: ddhcp_leases_unreplicated > 0 or ddhcp_dhcp6_leases_unreplicated > 0
         for: 5m
         labels: {severity: warning}
         annotations:

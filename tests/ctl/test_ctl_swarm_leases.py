@@ -125,7 +125,7 @@ def test_rows_beyond_the_limit_are_counted_not_fetched(run: Run, daemon: Daemon)
     _, out, err = run("leases", "--limit", "2")
     assert out.count("phone") == 2
     assert "7 more are not shown" in err
-    assert len(sent) == 3  # one extra row: the request that starts the peer query
+    assert len(sent) == 4  # two extra rows: the requests that start the peer query for each family
 
 
 def test_history_at_a_time_of_day(run: Run, daemon: Daemon) -> None:  # noqa: F811

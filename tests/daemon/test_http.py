@@ -482,10 +482,11 @@ def test_every_counter_maps_to_a_metric() -> None:
         "mcast.recv_pkg", "direct.send_byte", "mcast.send_updateclaim", "direct.recv_renewlease", "dhcp.recv_pkg",
         "dhcp.send_byte", "dhcp.recv_discover", "dhcp.no_address", "dhcp.drop.relayed", "swarm.drop.own",
         "swarm.recv_hello",
-        "swarm.blocks_lost", "daemon.send_errors",
+        "swarm.blocks_lost", "daemon.send_errors", "dhcp6.recv_solicit", "dhcp6.drop.unicast",
     ]  # fmt: skip
     found = Counters(dict.fromkeys(names, 1))
-    assert sum(sum(values.values()) for values in vars(found).values()) == len(names)
+    tables = [x for each in (found, *found.dhcp.values()) for x in vars(each).values() if x is not found.dhcp]
+    assert sum(sum(values.values()) for values in tables) == len(names)
 
 
 # --- components ---------------------------------------------------------------------------------------------

@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[2]
 RULES = ROOT / "packaging" / "prometheus" / "ddhcp.rules.yml"
 DASHBOARD = ROOT / "packaging" / "grafana" / "ddhcp.json"
 DOCUMENT = ROOT / "docs" / "metrics.md"
-NAME = re.compile(r"\bddhcp_[a-z_]+\b")
+NAME = re.compile(r"\bddhcp_[a-z0-9_]+\b")
 
 STATUS: dict[str, Any] = {
     "version": "1", "node_id": "00", "started_at": 1.0, "learning": False, "store_error": None, "promise_margin_s": 5.0,
@@ -31,7 +31,9 @@ STATUS: dict[str, Any] = {
     "blocks": {"free": 1}, "leases": {"leased": 1, "offered": 0, "free": 0, "waiting": 0}, "server_link": "up",
     "peers": {"known": 0, "ddhcp": 0, "classic": 0}, "clients_missing": [], "problems": [],
     "registry": {"is_away": False, "away_s": 0, "left_s": 700, "nodes": 2},
-    "redundancy": {"leases": 1, "unreplicated": 0, "peers": [], "recovering_s": 0, "wait_s": 0, "lease_cap_s": None},
+    "redundancy": {"leases": 1, "unreplicated": 0, "peers": [], "recovering_s": 0, "wait_s": 0, "lease_cap_s": None}
+    | {"leases6": 0, "unreplicated6": 0},
+    "ipv6": {"leases": {"leased": 1, "offered": 0, "free": 0, "waiting": 0}, "routes": 0},
 }  # fmt: skip
 
 
@@ -136,7 +138,7 @@ def test_every_queried_problem_exists() -> None:
 
 
 def test_every_metric_is_documented_and_no_other() -> None:
-    documented = set(re.findall(r"^\| `(ddhcp_[a-z_]+)`", DOCUMENT.read_text(), re.MULTILINE))
+    documented = set(re.findall(r"^\| `(ddhcp_[a-z0-9_]+)`", DOCUMENT.read_text(), re.MULTILINE))
     types = {line.split()[2] for line in exposed().splitlines() if line.startswith("# TYPE ")}
     assert documented == types
 

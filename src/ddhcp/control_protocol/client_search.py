@@ -8,26 +8,34 @@ from __future__ import annotations
 import heapq
 import re
 from collections.abc import Callable, Iterable, Sequence
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Any
 
 from ..console.durations import duration
+from .ipv6_subjects import read_duid, read_prefix
 from .vendors import vendor_of
 
 Row = dict[str, Any]
 
 MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 
-_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
+_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor", "duid")
+FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers
 
 
 def _text(name: str) -> Callable[[Row], object]:
     return lambda row: None if row[name] is None else str(row[name]).lower()
 
 
+def address_order(row: Row) -> int:
+    """Return the key that sorts leases by address, those of IPv4 first."""
+    address: str = row["address"]
+    return int(IPv6Address(address.partition("/")[0])) if "duid" in row else int(IPv4Address(address))
+
+
 # Sort keys by column. Rows without a value come last in both directions.
 COLUMNS: dict[str, Callable[[Row], object]] = {
-    "address": lambda row: int(IPv4Address(row["address"])),
+    "address": address_order,
     "name": _text("hostname"),
     "mac": _text("mac"),
     "maker": _text("maker"),
@@ -46,23 +54,25 @@ def is_in_order(column: str, *, is_descending: bool) -> bool:
 
 def with_vendor(row: Row) -> Row:
     """Add the MAC vendor to a client's lease record, and default the fields that older daemons omit."""
-    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": vendor_of(row["mac"])}
+    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": row["mac"] and vendor_of(row["mac"])}
 
 
 def matcher(text: str) -> Callable[[Row], bool]:
-    """Build a client filter that searches IP address, name, MAC address, vendor and node.
+    """Build a client filter that searches IP address, name, MAC address, DUID, vendor and node.
 
-    Separators in MAC addresses are optional.
+    Separators in MAC addresses and DUIDs are optional. A whole IPv6 address or prefix also finds what it overlaps.
     """
-    wanted = text.strip().lower()
-    digits = re.sub(r"[:.-]", "", wanted)
+    wanted, prefix, duid = text.strip().lower(), read_prefix(text), read_duid(text)
+    digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # Without separators, a few hex digits could be a word: "face", "cafe".
     is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
 
     def matches(row: Row) -> bool:
-        if any(wanted in str(row[name]).lower() for name in _SEARCHED if row[name] is not None):
+        if any(wanted in str(row[name]).lower() for name in _SEARCHED if row.get(name) is not None):
             return True
-        return is_hardware and digits in row["mac"].replace(":", "").lower()
+        if prefix is not None:
+            return "duid" in row and prefix.overlaps(IPv6Network(row["address"], strict=False))
+        return is_hardware and any(digits in (row.get(name) or "").replace(":", "").lower() for name in ("mac", "duid"))
 
     return matches if wanted else lambda row: True
 
@@ -98,6 +108,15 @@ class Ranking:
         return rows if self._count is None else rows[: self._count]
 
 
+def less_complete(nodes: Row, others: Row) -> Row:
+    """Choose between the summaries of the lease queries of both families. Either may be empty."""
+
+    def gaps(summary: Row) -> tuple[bool, ...]:
+        return (bool(summary), *(bool(summary.get(key)) for key in ("missing", "waiting", "too_many_clients")))
+
+    return max(nodes, others, key=gaps)
+
+
 def about(explained: Row) -> Callable[[Row], bool]:
     """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
     address, mac = explained.get("address"), explained.get("mac")
@@ -129,18 +148,40 @@ def address_of(name: str, called: Sequence[Row]) -> str | None:
         return str(called[0]["mac"])
     called = active or called
     if len(called) > 1:
-        addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
-        more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""
-        raise ValueError(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
+        raise _ambiguous(name, called)
     return called[0]["address"] if called else None
 
 
-def with_location(explained: Row, clients: Iterable[Row]) -> Row:
+def duid_of(name: str, called: Sequence[Row]) -> str | None:
+    """Return the DUID of the DHCPv6 client named ``name``, or None. Raises ValueError if the name is ambiguous."""
+    by_duid = {row["duid"]: row for row in [row for row in called if row["state"] == "leased"] or called}
+    if len(by_duid) > 1:
+        raise _ambiguous(name, list(by_duid.values()))
+    return next(iter(by_duid), None)
+
+
+def _ambiguous(name: str, called: Sequence[Row]) -> ValueError:
+    addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
+    more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""
+    return ValueError(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
+
+
+def ipv6_subjects(subject: str, explained: Row, clients: Sequence[Row]) -> list[str]:
+    """Return what to look for among the DHCPv6 leases, given the result and IPv4 leases of ``ddhcpctl explain``."""
+    exact = explained.get("address6") or explained.get("duid") or explained.get("mac")
+    if exact is not None:
+        return [exact]
+    is_name = subject != explained.get("address")
+    return [subject, *(row["mac"] for row in clients)] if is_name else []
+
+
+def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row] = ()) -> Row:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
+    found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     locations = []
-    for row in found:
-        who = row["hostname"] or row["mac"]
+    for row in (*found, *found6):
+        who = row["hostname"] or row["mac"] or row["duid"]
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":
             locations.append(f"{row['address']} was last leased to {who}; that lease is {row['state']}.")
@@ -152,7 +193,11 @@ def with_location(explained: Row, clients: Iterable[Row]) -> Row:
         since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
         heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
         locations.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
-    is_somewhere = any(row["state"] == "leased" for row in found)
-    superseded = explained.get("if_nowhere", ()) if is_somewhere else ()
+    superseded = [
+        reason
+        for key, rows in (("if_nowhere", found), ("if_nowhere6", found6))
+        if any(row["state"] == "leased" for row in rows)
+        for reason in explained.get(key, ())
+    ]
     because = [*locations, *(reason for reason in explained["because"] if reason not in superseded)]
-    return explained | {"because": because, "clients": found}
+    return explained | {"because": because, "clients": found, "clients6": found6}

@@ -68,8 +68,8 @@ class Node:
         self._own_blocks = components.own_blocks
         self._server = components.server
         self.inspect = Inspection(components)
-        self.subnets = SubnetInspection(components)
-        self.service = ServiceInspection(components)
+        self.subnets = SubnetInspection(components, self.inspect.slots)
+        self.service = ServiceInspection(components, self.inspect.slots)
         self._deadline = math.inf
         self._is_deadline_known = False
         self._has_stopped = False
@@ -375,7 +375,7 @@ class Node:
 
     def view(self) -> NodeView:
         """Return the node's id and its pool and block claim settings."""
-        config, pool = self._context.config, self._context.pool
+        config, pool = self._context.config, self.subnets.pool
         return NodeView(
             node_id=self._context.node_id,
             prefix=pool.prefix,
@@ -397,13 +397,13 @@ class Node:
         return [
             self.inspect.view_of(block, now)
             for _, block in sorted(self._components.table.known.items())
-            if self._context.pool.has_block(block.index)
+            if self.subnets.pool.has_block(block.index)
             and block.state is not BlockState.BLOCKED
             and (block.expires_at > now or block.state is BlockState.CLAIMING)
         ]
 
     def held(self) -> list[int]:
-        """Return the addresses that the operator has excluded from allocation, oldest first."""
+        """Return the addresses and slots that the operator has excluded from allocation, oldest first."""
         return list(self._components.address_space.held)
 
     @property
@@ -459,20 +459,20 @@ class Node:
 
     def statistics(self) -> dict[str, int]:
         """Return all counters and gauges by name, using the names of ddhcpd where it has them."""
-        components, counts = self._components, self._components.table.counts
+        components, totals = self._components, self.inspect.totals()
         return self._context.statistics() | {
-            "ddhcp.blocks.free": len(components.table.free),
-            "ddhcp.blocks.tentative": counts[BlockState.TENTATIVE],
-            "ddhcp.blocks.claimed": counts[BlockState.CLAIMED],
-            "ddhcp.blocks.claiming": counts[BlockState.CLAIMING],
-            "ddhcp.blocks.ours": counts[BlockState.OURS],
-            "ddhcp.blocks.orphan": counts[BlockState.ORPHAN],
-            "ddhcp.blocks.held": len(components.own_blocks.holds),
+            "ddhcp.blocks.free": totals.blocks[BlockState.FREE],
+            "ddhcp.blocks.tentative": totals.blocks[BlockState.TENTATIVE] - totals.orphans,
+            "ddhcp.blocks.claimed": totals.blocks[BlockState.CLAIMED],
+            "ddhcp.blocks.claiming": totals.blocks[BlockState.CLAIMING],
+            "ddhcp.blocks.ours": totals.blocks[BlockState.OURS],
+            "ddhcp.blocks.orphan": totals.orphans,
+            "ddhcp.blocks.held": totals.held,
             "ddhcp.leases.free": self._leases.free_count,
             "ddhcp.peers": len(self._peers),
-            "dhcp.declined": self._leases.declined_count,
-            "dhcp.waiting": components.demand.total,
+            "dhcp.declined": totals.leases_declined,
+            "dhcp.waiting": totals.clients_waiting,
             "swarm.forwards": len(components.forwarding.pending),
-            "swarm.replica_leases": self._leases.replica_count,
+            "swarm.replica_leases": totals.leases_replicated,
             "swarm.replication_lag": components.channels.lag(),
         }

@@ -129,7 +129,8 @@ class RedundancyView:
     in the prefix that classic or older nodes share; None without such nodes. ``takeover_s``: until the free addresses
     of peers that are down can be used. ``is_strict``: no timer declares a peer down. ``has_resigned``: this node has
     not met its partners since it stopped in order. ``unconfirmed_s``: for how much longer it waits for them before it
-    allocates. ``unreached``: the addresses of the named peers, if none has ever answered.
+    allocates. ``unreached``: the addresses of the named peers, if none has ever answered. ``leases6``,
+    ``unreplicated6``: the part of those two counts that is of IPv6.
     """
 
     leases: int
@@ -142,6 +143,8 @@ class RedundancyView:
     has_resigned: bool = False
     unconfirmed_s: float = 0.0
     unreached: tuple[bytes, ...] = ()
+    leases6: int = 0
+    unreplicated6: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,9 +177,28 @@ class RegistryView:
     unreachable: tuple[NodeIdentity, ...] = ()
 
 
+@dataclass(slots=True)
+class SlotTotals:
+    """The part of a node's counts that concerns IPv6.
+
+    ``blocks``: by ``BlockState``. ``leased``, ``replicated``: in this node's blocks, and in those of others.
+    ``free``: what this node can lease without claiming a block. ``bindings``: of any state. ``held``: blocks on hold.
+    """
+
+    blocks: list[int]
+    leased: int = 0
+    replicated: int = 0
+    offered: int = 0
+    declined: int = 0
+    free: int = 0
+    bindings: int = 0
+    waiting: int = 0
+    held: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """A node's address block, lease and peer counts.
+    """A node's address block, lease and peer counts, for IPv4. ``ipv6`` is None if the swarm has no IPv6 subnets.
 
     ``blocks``: counts by classic state number, with the ``orphans`` among the tentative. ``held``: own blocks on hold.
     """
@@ -193,6 +215,9 @@ class Totals:
     is_learning: bool
     is_stopping: bool
     link_up: bool
+    leases_declined: int = 0
+    leases_replicated: int = 0
+    ipv6: SlotTotals | None = None
 
 
 @dataclass(frozen=True, slots=True)

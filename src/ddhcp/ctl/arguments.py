@@ -71,11 +71,14 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl leases roof-west          search by node\n"
         "  ddhcpctl leases --sort seen         most recently seen first\n"
         "  ddhcpctl leases --state leased     active leases only\n"
+        "  ddhcpctl leases -6                 DHCPv6 addresses and prefixes only\n"
         "  ddhcpctl leases --csv > leases.csv",
     )  # fmt: skip
     leases.add_argument(
-        "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, name, vendor or node"
+        "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, DUID, name, vendor or node"
     )
+    leases.add_argument("-4", dest="ipv4", action="store_true", help="IPv4 leases (default: both; as CSV, IPv4)")
+    leases.add_argument("-6", dest="ipv6", action="store_true", help="DHCPv6 addresses and delegated prefixes")
     leases.add_argument(
         "--sort", choices=COLUMNS, type=lambda name: _SORT_KEYS.get(name, name), default="address", metavar="COLUMN",
         help=f"sort by address (default), name, mac, state, node, {', '.join(_SORT_KEYS)}",
@@ -90,7 +93,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     leases.add_argument("--copies", action="store_true", help="this node's replicas of other nodes' leases")
     leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
-    add("subnets", commands.subnets, "show used and free addresses per subnet, for all nodes")
+    add("subnets", commands.subnets, "show the use of each subnet and prefix pool, for all nodes")
     add("peers", commands.peers, "list the other nodes and their state")
     add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(
@@ -104,10 +107,11 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     )
     explain = add(
         "explain", commands.explain, "explain the decisions about an address or client",
-        "  ddhcpctl explain 10.0.0.5\n  ddhcpctl explain 02:00:00:00:00:01\n  ddhcpctl explain printer",
+        "  ddhcpctl explain 10.0.0.5\n  ddhcpctl explain 02:00:00:00:00:01\n  ddhcpctl explain printer\n"
+        "  ddhcpctl explain 2001:db8:1000::/56",
     )  # fmt: skip
     explain.add_argument(
-        "subject", metavar="ADDRESS|MAC|NAME", help="an IPv4 address, a MAC address or a client's full name"
+        "subject", metavar="ADDRESS|MAC|NAME", help="an IP address or prefix, a MAC address, a DUID or a full name"
     )
     top = add("top", commands.top, "show a live, full-screen view", "  ddhcpctl top        q or Ctrl-C ends it")
     top.add_argument(

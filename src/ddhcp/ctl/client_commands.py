@@ -35,10 +35,10 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     client = ClientLookup(daemon, options.subject)
     if options.remove:
         return _unreserve(daemon, options, client)
-    if client.address and not has_details:
-        reply = daemon.ask("reserve", address=client.address)
-        hint = f"To reserve it for its current client instead: ddhcpctl reserve {client.address} {client.address}"
-        return _report(options, reply, f"{client.address} is held back on this node until it restarts", hint)
+    if (address := client.address or client.address6) and not has_details:
+        reply = daemon.ask("reserve", address=address)
+        hint = f"To reserve it for its current client instead: ddhcpctl reserve {address} {address}"
+        return _report(options, reply, f"{address} is held back on this node until it restarts", hint)
     return _reserve_host(daemon, options, client)
 
 
@@ -62,10 +62,9 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
 
 
 def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
-    if client.address and (not client.reservations or client.address in daemon.ask("reservations")["held"]):
-        return _report(
-            options, daemon.ask("unreserve", address=client.address), f"{client.address} may be leased again"
-        )
+    address, held = client.address or client.address6, "held" if client.address else "held6"
+    if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
+        return _report(options, daemon.ask("unreserve", address=address), f"{address} may be leased again")
     mac = client.macs(prefer_reservation=True)[0]
     reply = daemon.ask("unreserve-host", mac=mac, address=client.address)
     return _report(options, reply, f"Removed the reservation of {mac}.")
@@ -114,15 +113,27 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
 def release(daemon: Daemon, options: argparse.Namespace) -> Object:
     """End a lease on whichever node holds it."""
     client = ClientLookup(daemon, options.subject)
-    leases = [(client.address, "")] if client.address else client.addresses_of(client.macs())
+    leases = _leases_to_release(client)
     if not leases:
         raise CtlError(f"{options.subject!r} has no active lease on any reachable node")
     if len(leases) > 1:
-        raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(dict(leases)))}")
-    reply = daemon.ask("release", address=leases[0][0], mac=leases[0][1] or None)
-    return _report(
-        options, reply, f"{reply['released']} of {reply['mac']} is released, and free once all replicas agree"
-    )
+        raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
+    ((address, holder),) = leases.items()
+    reply = daemon.ask("release", address=address, **holder)
+    who = reply["mac"] or reply["duid"]
+    return _report(options, reply, f"{reply['released']} of {who} is released, and free once all replicas agree")
+
+
+def _leases_to_release(client: ClientLookup) -> dict[str, dict[str, str]]:
+    """Return the client's active leases, each with the arguments that name its holder.
+
+    A MAC address or name means the IPv4 lease if there is one, as it does for scripts that know no other.
+    """
+    if address := client.address or client.address6:
+        return {address: {}}
+    active6 = {row["address"]: {"duid": row["duid"]} for row in client.leases6 if row["state"] == "leased"}
+    macs = [] if client.duid else client.known_macs() if active6 else client.macs()
+    return {address: {"mac": mac} for address, mac in client.addresses_of(macs)} or active6
 
 
 def history(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -135,17 +146,20 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     def ask(subject: str) -> Object:
         return daemon.ask("history", subject=subject, at=at, until=until)
 
-    replies = [ask(subject) for subject in ([client.address] if client.address else client.known_macs())]
-    if not client.address and not client.mac:
+    exact = client.address or client.address6 or client.duid
+    replies = [ask(subject) for subject in ([exact] if exact else client.known_macs())]
+    if not exact and not client.mac:
         with contextlib.suppress(*(CtlError,) if replies else ()):  # version 0.3 takes no name
             replies.append(ask(options.subject))
-    unique = {
-        (row["address"], row["mac"], row["began_at"], row["ended_at"]): row for x in replies for row in x["history"]
-    }
-    rows = sorted(unique.values(), key=lambda row: -row["began_at"])
-    show(options, lambda: views.history(rows))
+    rows, rows6 = _periods(replies, "history"), _periods(replies, "history6")
+    show(options, lambda: views.history(rows, rows6))
     if replies[0].get("kept_s") == 0:
         print("ddhcpctl: this node keeps no history; turn it on with: ddhcpctl config set history=30d", file=sys.stderr)
     silent = replies[0].get("silent", ())
     warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
-    return replies[0] | {"history": rows}
+    return replies[0] | {"history": rows, "history6": rows6}
+
+
+def _periods(replies: list[Object], key: str) -> list[Object]:
+    unique = {(x["address"], x["mac"], x["began_at"], x["ended_at"]): x for each in replies for x in each.get(key, ())}
+    return sorted(unique.values(), key=lambda row: -row["began_at"])

@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 from functools import cached_property
 
+from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from .connection import CtlError
 from .daemon_client import Daemon, Object
-from .lease_commands import query_all_nodes, warn_missing
+from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
 
 _MAX_LISTED = 5
 
@@ -15,8 +16,8 @@ _MAX_LISTED = 5
 class ClientLookup:
     """Finds a client in the reservations and in the leases of all nodes.
 
-    ``address`` or ``mac`` is set if the search text is an IP or MAC address. ``name`` is set once :meth:`macs` has
-    found the device by a lease with a host name.
+    ``address``, ``address6``, ``mac`` or ``duid`` is set if the search text is an IPv4 address, an IPv6 address or
+    prefix, a MAC address or a DUID. ``name`` is set once :meth:`macs` has found the device by a lease with a host name.
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
@@ -25,8 +26,10 @@ class ClientLookup:
         self._daemon = daemon
         self._subject = subject
         self._nodes: Object = {}
-        address = read_ipv4(subject)
-        mac = read_mac(subject) if address is None else None  # 192.168.100.200 also has twelve hexadecimal digits
+        address, prefix, duid = read_ipv4(subject), read_prefix(subject), read_duid(subject)
+        mac = None if address or prefix else read_mac(subject)  # 192.168.100.200 also has twelve hexadecimal digits
+        self.address6 = None if prefix is None else prefix_text(prefix)
+        self.duid = None if duid is None else duid.hex(":")
         self.name: str | None = None
         self.address = None if address is None else str(address)
         self.mac = None if mac is None else mac.hex(":").upper()
@@ -54,6 +57,11 @@ class ClientLookup:
         """Return address and MAC address of each active lease of these devices."""
         rows = (row for mac in macs for row in self._leases(mac) if row["mac"] == mac)
         return [(row["address"], row["mac"]) for row in rows if row["state"] == "leased"]
+
+    @cached_property
+    def leases6(self) -> list[Object]:
+        """The DHCPv6 leases of all nodes that the search text refers to, of any state."""
+        return [] if self.address else ipv6_leases(self._daemon, self._subject)
 
     def macs(self, *, prefer_reservation: bool = False) -> list[str]:
         """Return the MAC addresses of the one matching device. Raises :class:`CtlError` for none or several.
@@ -86,7 +94,10 @@ class ClientLookup:
             active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
             devices = active or devices or {(row["mac"],): row["address"] for row in rows}
             self.name = next((row["hostname"] for row in rows if (row["mac"],) in devices), None)
+        if not devices:
+            devices = {(row["mac"],): None for row in self.leases6 if row["mac"]}
         if not devices and not self.address:
             with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
-                return {(self._daemon.ask("explain", subject=self._subject.strip())["mac"],): None}
+                mac = self._daemon.ask("explain", subject=self._subject.strip()).get("mac")
+                return {(mac,): None} if mac else {}
         return devices

@@ -9,7 +9,7 @@ from . import client_commands, config_commands, key_commands
 from .commands import Handler
 
 AddCommand = Callable[[str, Handler | None, str, str], argparse.ArgumentParser]  # name, handler, summary, examples
-CLIENT_HELP = "a client's name, MAC address or IP address"
+CLIENT_HELP = "a client's name, MAC address, DUID, IP address or prefix"
 _DRY_RUN_HELP = "validate and show the difference only"
 
 

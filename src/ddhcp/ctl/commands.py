@@ -9,23 +9,34 @@ import argparse
 import json
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable
 from itertools import islice
 from typing import Any, NoReturn
 
 from ..console import output
 from ..console.durations import duration
-from ..control_protocol.client_search import about, address_of, name_filter, only_address, with_location, with_vendor
+from ..control_protocol.client_search import (
+    about,
+    address_of,
+    duid_of,
+    ipv6_subjects,
+    name_filter,
+    only_address,
+    with_location,
+    with_vendor,
+)
 from ..control_protocol.protocol import Command, Request
 from .connection import CtlError, find_socket
 from .daemon_client import MAX_PAGE_SIZE, Daemon, UnsupportedByClassic, map_of_blocks
 from .lease_commands import (
     classic_leases_error,
     export_leases,
-    local_leases,
+    ipv6_leases,
     query_all_nodes,
     show,
+    show_local_leases,
     show_swarm_leases,
+    warn_limit,
     warn_missing,
 )
 from .streaming import print_json, show_rows
@@ -93,50 +104,30 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
         show(options, lambda: views.pool_map(pool, network, block_size))
         print(flush=True)
     if not options.map:
-        _show_list(options, limited, views.blocks, views.BLOCK_COLUMNS, views.block_cells)
+        shown = show_rows(
+            limited, lambda few: show(options, lambda: views.blocks(few)), views.BLOCK_COLUMNS, views.block_cells
+        )
+        warn_limit(options, shown)
     return None
 
 
-def _show_list(
-    options: argparse.Namespace,
-    rows: Iterator[Object],
-    table: Callable[[Sequence[Object]], Any],
-    columns: Sequence[tuple[str, int]],
-    cells: Callable[[Object], Sequence[str]],
-) -> None:
-    shown = show_rows(rows, lambda few: show(options, lambda: table(few)), columns, cells)
-    _warn_limit(options, shown)
-
-
-def _warn_limit(options: argparse.Namespace, shown: int) -> None:
-    if options.limit and shown >= options.limit:
-        print(f"ddhcpctl: {shown} shown, there may be more; --limit 0 shows all", file=sys.stderr)
-
-
 def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
-    from . import views
-
     if options.csv and not options.json:
         export_leases(daemon, options)
         return None
     if not (options.here or options.copies):
         return show_swarm_leases(daemon, options)
     try:
-        rows = local_leases(daemon, options)
-        if options.json:
-            return {"leases": list(rows)}
-        is_search = bool(options.search or options.state)
-        _show_list(options, rows, lambda few: views.leases(few, is_search), views.LEASE_COLUMNS, views.lease_cells)
+        return show_local_leases(daemon, options)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
-    return None
 
 
 def subnets(daemon: Daemon, options: argparse.Namespace) -> Object:
     from . import views
 
     found = daemon.ask("subnets")
-    show(options, lambda: views.subnets(found["subnets"]))
+    show(options, lambda: views.subnets(found["subnets"], found.get("subnets6", ())))
     return found
 
 
@@ -225,13 +216,14 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
     try:
         found = _request_explanation(daemon, options.subject)
         is_ours = (found.get("lease") or {}).get("state") == "leased"  # then other nodes add nothing
-        nodes = None if is_ours else query_all_nodes(daemon)
+        nodes = None if is_ours else query_all_nodes(daemon, None if "address" in found or "mac" in found else 6)
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:
-            clients = daemon.clients_about(found["mac"])
-        found = with_location(found, filter(about(found), map(with_vendor, clients)))
-        if nodes is not None and not found["clients"]:
+            clients = daemon.clients_about(found["mac"]) if "mac" in found else iter(())
+        rows = list(filter(about(found), map(with_vendor, clients)))
+        found = with_location(found, rows, ipv6_leases(daemon, *ipv6_subjects(options.subject, found, rows)))
+        if nodes is not None and not found["clients"] and not found["clients6"]:
             warn_missing(nodes)
     except UnsupportedByClassic:
         found = _explain_classic(daemon, options.subject)
@@ -240,7 +232,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _request_explanation(daemon: Daemon, subject: str) -> Object:
-    """Ask the daemon to explain the lease state of an address, MAC address or client name."""
+    """Ask the daemon to explain the lease state of an address, prefix or client."""
     try:
         return daemon.ask("explain", subject=subject)
     except UnsupportedByClassic:
@@ -249,7 +241,7 @@ def _request_explanation(daemon: Daemon, subject: str) -> Object:
         query_all_nodes(daemon)
         called = list(filter(name_filter(subject), daemon.clients_about(subject)))
         try:
-            address = address_of(subject, called)
+            address = address_of(subject, called) or duid_of(subject, ipv6_leases(daemon, subject))
         except ValueError as error:
             raise CtlError(str(error)) from None
         if address is None:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
+from ..control_protocol.client_search import FIRST_CURSORS
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 
@@ -55,6 +56,8 @@ class Daemon:
                 limit=STREAMING_PAGE_SIZE if left is None else min(STREAMING_PAGE_SIZE, left),
                 **arguments,
             )
+            if answer.get("family") != arguments.get("family"):  # an older daemon, which has answered for IPv4
+                return
             rows = answer.get(key, [])
             yield from rows
             left = None if left is None else left - len(rows)
@@ -62,11 +65,16 @@ class Daemon:
             if after is None:
                 return
 
-    def clients_about(self, subject: str) -> Iterator[Object]:
-        """Yield the clients with this MAC address or host name from the last query. Older daemons yield all."""
-        after: str | None = "0.0.0.1"  # a list from address 0 would query the peers
+    def clients_about(self, subject: str, family: int | None = None) -> Iterator[Object]:
+        """Yield the clients with this MAC address or host name from the last query. Older daemons yield all.
+
+        With ``family`` 6, the DHCPv6 leases; ``subject`` may then also be a DUID, an address or a prefix.
+        """
+        after: str | None = FIRST_CURSORS[family or 4]
         while after is not None:
-            answer = self.ask("leases", everywhere=True, about=subject, after=after, limit=MAX_PAGE_SIZE)
+            answer = self.ask("leases", everywhere=True, family=family, about=subject, after=after, limit=MAX_PAGE_SIZE)
+            if answer.get("family") != family:
+                return
             yield from answer["leases"]
             after = answer.get("next")
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_vendor
+from ..control_protocol.client_search import Ranking, is_in_order, less_complete, matcher, with_vendor
 from .daemon_client import Daemon, UnsupportedByClassic
 from .streaming import show_rows
 
@@ -27,41 +27,84 @@ def classic_leases_error() -> UnsupportedByClassic:
     return UnsupportedByClassic("a classic daemon reports only lease counts per block: ddhcpctl blocks")
 
 
+def _families(options: argparse.Namespace) -> tuple[bool, bool]:
+    """Return whether IPv4 and whether IPv6 is wanted."""
+    return options.ipv4 or not options.ipv6, options.ipv6 or not options.ipv4
+
+
+def _ranked(rows: Iterable[Object], options: argparse.Namespace, most: int | None) -> Ranking:
+    """Filter and sort leases as the command line says."""
+    ranking, matches = Ranking(options.sort, most, is_descending=options.reverse), matcher(options.search or "")
+    ranking.add(row for row in map(with_vendor, rows) if matches(row) and options.state in (None, row["state"]))
+    return ranking
+
+
 def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     """Print the leases of all nodes, filtered and sorted as the command line says."""
     from . import views
 
     is_search = bool(options.search or options.state)
     is_presorted = not is_search and is_in_order(options.sort, is_descending=options.reverse)
-    most = options.limit or None
-    ranking = Ranking(options.sort, most, is_descending=options.reverse)
-    matches = matcher(options.search or "")
+    most, (ipv4, ipv6) = options.limit or None, _families(options)
     try:
-        nodes = query_all_nodes(daemon)
-        rows = map(with_vendor, daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True))
-        ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
+        nodes = query_all_nodes(daemon) if ipv4 else {}
+        rows = daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True) if ipv4 else ()
+        ranking = _ranked(rows, options, most)
+        nodes6 = query_all_nodes(daemon, 6) if ipv6 else {}
+        ranking6 = _ranked(daemon.rows("leases", "leases", everywhere=True, family=6) if nodes6 else (), options, most)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
-    found = ranking.rows()
+    found, found6, nodes = ranking.rows(), ranking6.rows(), less_complete(nodes, nodes6)
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
-        own = daemon.rows("leases", "leases", options.limit or None, search=options.search, state=options.state)
-        return {"leases": list(own), "clients": found, "nodes": nodes}
-    show_rows(
-        iter(found), lambda few: show(options, lambda: views.clients(few, is_search)), views.CLIENT_COLUMNS,
-        views.client_cells,
-    )  # fmt: skip
+        own = daemon.rows("leases", "leases", most, search=options.search, state=options.state) if ipv4 else ()
+        return {"leases": list(own), "clients": found, "clients6": found6, "nodes": nodes}
+    if found or not found6:
+        show_rows(
+            iter(found), lambda few: show(options, lambda: views.clients(few, is_search)), views.CLIENT_COLUMNS,
+            views.client_cells,
+        )  # fmt: skip
+    _show_ipv6(options, found6, is_below=bool(found))
     is_cut = is_presorted and len(found) == most
     more = daemon.count_clients(found[-1]["address"]) - 1 if is_cut else ranking.total - len(found)
-    if more:
+    if more := more + ranking6.total - len(found6):
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
     warn_missing(nodes)
     return None
 
 
-def local_leases(daemon: Daemon, options: argparse.Namespace) -> Iterator[Object]:
-    """Return this node's own or replicated leases, filtered and sorted as the command line says."""
-    filters = {"search": options.search, "state": options.state, "copies": options.copies}
-    if is_in_order(options.sort, is_descending=options.reverse):
+def _show_ipv6(options: argparse.Namespace, rows: list[Object], *, is_below: bool) -> None:
+    if not rows:
+        return
+    from . import views6
+
+    if is_below:
+        print(flush=True)
+    show_rows(iter(rows), lambda few: show(options, lambda: views6.leases(few)), views6.COLUMNS, views6.lease_cells)
+
+
+def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+    """Print this node's own or replicated leases, filtered and sorted as the command line says."""
+    from . import views
+
+    ipv4, ipv6 = _families(options)
+    rows = _local_leases(daemon, options, None) if ipv4 else iter(())
+    rows6 = list(_local_leases(daemon, options, 6)) if ipv6 else []
+    if options.json:
+        return {"leases": list(rows), "leases6": rows6}
+
+    def table(few: Sequence[Object]) -> None:
+        if few or not rows6:
+            show(options, lambda: views.leases(few, bool(options.search or options.state)))
+
+    shown = show_rows(rows, table, views.LEASE_COLUMNS, views.lease_cells)
+    _show_ipv6(options, rows6, is_below=bool(shown))
+    warn_limit(options, max(shown, len(rows6)))
+    return None
+
+
+def _local_leases(daemon: Daemon, options: argparse.Namespace, family: int | None) -> Iterator[Object]:
+    filters = {"search": options.search, "state": options.state, "copies": options.copies, "family": family}
+    if family is None and is_in_order(options.sort, is_descending=options.reverse):
         return daemon.rows("leases", "leases", options.limit or None, **filters)
     ranking = Ranking(options.sort, options.limit or None, is_descending=options.reverse)
     ranking.add(map(with_vendor, daemon.rows("leases", "leases", None, **filters)))
@@ -69,16 +112,32 @@ def local_leases(daemon: Daemon, options: argparse.Namespace) -> Iterator[Object
 
 
 def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
-    """Print all matching leases as CSV."""
+    """Print all matching leases as CSV. Programs read it, so IPv6 is there only on request."""
     from .spreadsheet import write_leases
 
     is_local = options.here or options.copies
-    nodes = {} if is_local else query_all_nodes(daemon)
-    rows = map(with_vendor, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
-    ranking, matches = Ranking(options.sort, None, is_descending=options.reverse), matcher(options.search or "")
-    ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
-    write_leases(sys.stdout, ranking.rows())
+    nodes: Object = {}
+    rows: list[Object] = []
+    for family in [None] * _families(options)[0] + [6] * options.ipv6:
+        nodes = {} if is_local else less_complete(nodes, query_all_nodes(daemon, family))
+        rows += daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies, family=family)
+    write_leases(sys.stdout, _ranked(rows, options, None).rows(), ipv6=options.ipv6)
+    if not (options.ipv4 or options.ipv6) and sys.stderr.isatty() and daemon.ask("status").get("ipv6"):
+        print("ddhcpctl: DHCPv6 leases are left out; -6 exports them, and -4 -6 both", file=sys.stderr)
     warn_missing(nodes)
+
+
+def ipv6_leases(daemon: Daemon, *subjects: str) -> list[Object]:
+    """Return the DHCPv6 leases of all nodes that concern any of these addresses, prefixes or clients."""
+    if not subjects or not query_all_nodes(daemon, 6):
+        return []
+    return [with_vendor(row) for subject in subjects for row in daemon.clients_about(subject, 6)]
+
+
+def warn_limit(options: argparse.Namespace, shown: int) -> None:
+    """Warn if a list has reached ``--limit``."""
+    if options.limit and shown >= options.limit:
+        print(f"ddhcpctl: {shown} shown, there may be more; --limit 0 shows all", file=sys.stderr)
 
 
 def warn_missing(nodes: Object) -> None:
@@ -89,11 +148,15 @@ def warn_missing(nodes: Object) -> None:
         print(f"ddhcpctl: {line}", file=sys.stderr)
 
 
-def query_all_nodes(daemon: Daemon) -> Object:
-    """Query all nodes for their leases, showing progress on a terminal. Returns which nodes replied."""
+def query_all_nodes(daemon: Daemon, family: int | None = None) -> Object:
+    """Query all nodes for their leases, showing progress on a terminal.
+
+    Returns which nodes replied; nothing if the daemon is too old for that, or for ``family`` 6.
+    """
     shows_progress = False
     while True:
-        nodes: Object = daemon.ask("leases", everywhere=True, limit=1).get("nodes", {})
+        answer = daemon.ask("leases", everywhere=True, limit=1, family=family)
+        nodes: Object = answer.get("nodes", {}) if answer.get("family") == family else {}
         if not nodes.get("waiting"):
             if shows_progress:
                 print("\r\x1b[K", end="", file=sys.stderr, flush=True)

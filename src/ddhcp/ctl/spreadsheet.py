@@ -188,11 +188,12 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
     return rows.count(None)
 
 
-def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]]) -> None:
-    """Write rows of the swarm's client list as CSV."""
+def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: bool = False) -> None:
+    """Write rows of the swarm's client list as CSV. ``ipv6``: add the columns that DHCPv6 leases need."""
     now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
-    rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"])] for row in leases)
-    write(file, ("address", "mac", "name", "state", "node", "vendor", "expires"), rows)
+    more = ("duid", "iaid") if ipv6 else ()
+    rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"]), *map(row.get, more)] for row in leases)
+    write(file, ("address", "mac", "name", "state", "node", "vendor", "expires", *more), rows)
 
 
 def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]]) -> None:

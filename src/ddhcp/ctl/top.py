@@ -31,7 +31,7 @@ EVENTS = 100  # fetched; the screen may show fewer
 PEERS = 6
 BAR = 24  # characters
 _RATES = (
-    ("requests", ("dhcp.recv_pkg",)), ("replies", ("dhcp.send_pkg",)),
+    ("requests", ("dhcp.recv_pkg", "dhcp6.recv_pkg")), ("replies", ("dhcp.send_pkg", "dhcp6.send_pkg")),
     ("from peers", ("mcast.recv_pkg", "direct.recv_pkg")), ("to peers", ("mcast.send_pkg", "direct.send_pkg")),
 )  # fmt: skip
 _QUIT = frozenset("qQ\x03\x1b")
@@ -69,7 +69,7 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     ]  # fmt: skip
     parts[1:1] = views.problem_lines(status["problems"])[:2]
     used = len(drawn.rows()) + min(4, len(drawn.legend())) + len(now.peers) + 11 + 2 * len(status["problems"][:2])
-    room = max(3, height - used)
+    room = max(3, height - used - bool(status.get("ipv6")))
     lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("No events yet.", "dim")]
     for line in lines:
         line.no_wrap, line.overflow = True, "ellipsis"
@@ -89,7 +89,7 @@ def _header(status: Object) -> Text:
 
 
 def _gauges(status: Object) -> RenderableType:
-    pool, blocks, leases = status["pool"], status["blocks"], status["leases"]
+    pool, blocks = status["pool"], status["blocks"]
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
@@ -97,11 +97,13 @@ def _gauges(status: Object) -> RenderableType:
         text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
         text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
     )  # fmt: skip
-    used = leases["leased"] + leases["offered"]
-    result.add_row(
-        text("leases", "dim"), _bar(used, used + leases["free"], used),
-        text(f"{count(leases['leased'])} leased, {count(leases['free'])} free, {count(leases['waiting'])} waiting"),
-    )  # fmt: skip
+    families = {"leases": status["leases"]} | ({"IPv6": status["ipv6"]["leases"]} if status.get("ipv6") else {})
+    for name, leases in families.items():
+        used = leases["leased"] + leases["offered"]
+        result.add_row(
+            text(name, "dim"), _bar(used, used + leases["free"], used),
+            text(f"{count(leases['leased'])} leased, {count(leases['free'])} free, {count(leases['waiting'])} waiting"),
+        )  # fmt: skip
     return result
 
 

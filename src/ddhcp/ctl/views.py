@@ -72,6 +72,12 @@ def status(found: Object) -> RenderableType:
     ]
     if found["promise_margin_s"] is None:
         rows.pop()
+    if found.get("ipv6"):
+        from . import views6
+
+        ipv4_only = () if found["addresses"]["subnets"] else ("pool", "blocks", "leases")
+        at = [name for name, _ in rows].index("peers")
+        rows[:at] = [*(row for row in rows[:at] if row[0] not in ipv4_only), *views6.status(found["ipv6"])]
     if "redundancy" in found:
         rows += _redundancy(found["redundancy"])
     if registry := found.get("registry"):
@@ -86,6 +92,7 @@ def status(found: Object) -> RenderableType:
 
 def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
     """Return the status rows on replication: the totals, partners and missing peers."""
+    found = found | {name: found[name] + found.get(f"{name}6", 0) for name in ("leases", "unreplicated")}
     stored = "1 lease" if found["leases"] == 1 else f"{count(found['leases'])} leases"
     lacking = "1 lacks" if found["unreplicated"] == 1 else f"{count(found['unreplicated'])} lack"
     totals = f"{stored} stored, {lacking} a replica"
@@ -252,17 +259,25 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
         yield "the list is truncated: too many clients"
 
 
-def subnets(rows: Sequence[Object]) -> RenderableType:
-    """Render the utilisation of each subnet."""
+def subnets(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableType:
+    """Render the utilisation of each subnet, and then of each prefix pool."""
     numbers = ("used", "free", "full", "reserved", "lease")
     result = table("subnet", *numbers, "servers", right=numbers)
-    for row in rows:
+    for row in (*rows, *rows6):
         name = row["network"] if row["name"] in (None, "", row["network"]) else f"{row['network']} {row['name']}"
-        full = f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
         lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
-        cells = (name, row["used"], row["free"], full, row["reservations"], lease, _abbreviate(row["servers"]) or None)
+        cells = (name, *_usage(row), row["reservations"], lease, _abbreviate(row["servers"]) or None)
         result.add_row(*(text(count(cell)) for cell in cells))
-    return result if rows else Text("No subnet is served.", "dim")
+    if pools := [(row["network"], pool) for row in rows6 for pool in row["prefix_pools"]]:
+        below = table("prefix pool", "length", *numbers[:3], "subnet", right=("length", *numbers))
+        for network, pool in pools:
+            below.add_row(*(text(count(x)) for x in (pool["prefix"], f"/{pool['length']}", *_usage(pool), network)))
+        return Group(result, Text(""), below)
+    return result if rows or rows6 else Text("No subnet is served.", "dim")
+
+
+def _usage(row: Object) -> tuple[int, int, str | None]:
+    return row["used"], row["free"], f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
 
 
 def _pool(found: Object) -> str:
@@ -392,12 +407,16 @@ def reservations(found: Object) -> RenderableType:
                 text(host["mac"]), text(what), text(host["name"] or host.get("device_name")), text(why, "yellow")
             )
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
-    held = Text("Held back: " + (", ".join(map(safe, found["held"])) or "nothing") + ".")
+    held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
 
-def history(rows: Sequence[Object]) -> RenderableType:
+def history(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableType:
     """Render the lease history."""
+    if rows6:
+        from . import views6
+
+        return Group(*((history(rows), Text("")) if rows else ()), views6.history(rows6))
     if not rows:
         return Text("No history matches.", "dim")
     result = table("address", "client", "served by", "from", "to")
@@ -431,15 +450,16 @@ def _abbreviate(values: Sequence[object]) -> str:
 
 def explanation(found: Object) -> RenderableType:
     """Render the output of ``ddhcpctl explain`` for an address or client."""
-    subject = found.get("address") or found.get("mac")
+    subject = found.get("address") or found.get("address6") or found.get("duid") or found.get("mac")
+    rows = sorted([*found.get("decisions", ()), *found.get("decisions6", ())], key=lambda row: -row["ago_s"])
     because = Table.grid(padding=(0, 1, 0, 0))  # gives bullets a hanging indent
     for reason in found["because"]:
         because.add_row("-", text(reason))
-    if not found.get("decisions"):
+    if not rows:
         return Group(text(subject, "bold"), because)
     decisions = Table.grid(padding=(0, 2, 0, 0))
-    for row in reversed(found["decisions"]):
-        whose = [] if row["mac"] == subject else [text(row["mac"])]
+    for row in reversed(rows):
+        whose = [] if subject in (found.get("mac"), found.get("duid")) else [text(row["mac"] or row["duid"])]
         decisions.add_row(text(f"{duration(row['ago_s']):>7} ago", "dim"), *whose, _decision(row))
     return Group(text(subject, "bold"), because, Text("\nRecent decisions:"), decisions)
 

@@ -9,7 +9,10 @@ EVENTS = {
     "block-handed-over": "unclaim",
     "block-lost": "conflict",
     "address-in-use": "conflict",
+    "dhcp6-address-declined": "conflict6",
     "peer-up": "peer-up",
     "peer-down": "peer-down",
 }
-EVENT_NAMES = tuple(dict.fromkeys(EVENTS.values()))
+# Calls with arguments, which a hook that expects IPv4 addresses must not get.
+IPV6_CALLS = ("lease6", "release6")
+EVENT_NAMES = (*dict.fromkeys(EVENTS.values()), *IPV6_CALLS)

@@ -273,7 +273,7 @@ HOOK: Setting[str | None] = Setting(
 HOOK_EVENTS = Setting(
     "hook.events", ListOf(Choice(*EVENT_NAMES), len(EVENT_NAMES)), (),
     "Additional events that run the hook command: an address block is claimed, released or lost to a peer; a peer "
-    "appears or falls silent",
+    "appears or falls silent; a DHCPv6 lease is granted, ends or is declined",
     "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
     flag_help="additional event that runs the hook; repeatable",
 )  # fmt: skip

@@ -1,4 +1,7 @@
-"""Lease history: one row per uninterrupted period in which a device held an address at one relay port."""
+"""Lease history: one row per uninterrupted period in which a device held an address at one relay port.
+
+A row of DHCPv6 has a slot as its address, and a holder key (:mod:`ddhcp.core.ipv6.holder`) in place of the MAC address.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,10 @@ from pathlib import Path
 from typing import Final
 
 from ..core.effects import SavePast
+from ..core.ipv6.holder import DUID_AT, MAC_SIZE, around, holds, read_holder
+from ..core.ipv6.prefix import Prefix
+from ..core.ipv6.slots import slot_of
+from ..core.pool import FIRST_SLOT
 
 MAX_ROWS: Final = 1000  # per query, newest first
 EARLIER_ROWS: Final = 8  # see read_periods
@@ -42,14 +49,16 @@ insert into past ({_COLUMNS}) select ?1, ?2, ?9, ?3, ?4, ?5, ?6, ?7, ?8 where no
 )
 """
 _PRUNE: Final = "delete from past where heard_at < ?1 and (ended_at < ?1 or ?1 > ?2)"
-_PRUNE_OPEN: Final = """
+_PRUNE_OPEN: Final = f"""
 delete from past where heard_at < ? and ended_at is null and not exists (
-    select 1 from lease where lease.address = past.address and state = 'leased' and substr(chaddr, 1, 6) = past.mac
+    select 1 from lease where lease.address = past.address and state = 'leased'
+        and (substr(chaddr, 1, 6) = past.mac or past.address >= {FIRST_SLOT})
 )
 """
-_SELECT: Final = f"select {_COLUMNS} from past where {{}} and began_at < ?2 + 1 order by began_at desc"
+_SELECT: Final = f"select {_COLUMNS} from past where {{}} and began_at < ? + 1 order by began_at desc"
 _SELECT_ALL: Final = f"select {_COLUMNS} from past where heard_at >= ? order by rowid limit ? offset ?"
-_SUBJECTS: Final = {int: "address = ?1", bytes: "mac = ?1", str: "lower(cast(hostname as text)) = lower(?1)"}
+
+Subject = int | bytes | str | Prefix
 
 
 @dataclass(slots=True, frozen=True)
@@ -73,12 +82,14 @@ class HistoryRow:
 
 @dataclass(slots=True, frozen=True)
 class HistoryQuery:
-    """Asks for the periods of an IPv4 address, MAC address or host name that overlap a span of whole Unix seconds.
+    """Asks for the periods of a subject that overlap a span of whole Unix seconds.
 
+    The subject is an IPv4 address, a MAC address or DUID, a host name, or an IPv6 address or prefix. The last also
+    finds the delegated prefixes that contain it.
     Without a subject: for all rows that were written since the start of the span, in the order of their creation.
     """
 
-    subject: int | bytes | str | None
+    subject: Subject | None
     since: int = 0
     until: int = LATEST
 
@@ -122,14 +133,30 @@ def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MA
             return [HistoryRow(*fields) for fields in db.execute(_SELECT_ALL, (query.since, limit, skip))]
         found: list[HistoryRow] = []
         earlier = 0
-        for fields in db.execute(_SELECT.format(_SUBJECTS[type(query.subject)]), (query.subject, query.until)):
+        condition, values = _condition(query.subject)
+        for fields in db.execute(_SELECT.format(condition), (*values, query.until)):
             row = HistoryRow(*fields)
+            if isinstance(query.subject, Prefix) and not holds(read_holder(row.mac), query.subject):
+                continue  # it only shares a slot
             earlier += not query.matches(row)
             if earlier <= EARLIER_ROWS or query.matches(row):
                 found.append(row)
             if len(found) >= min(skip + limit, MAX_ROWS):
                 break
         return found[skip:]
+
+
+def _condition(subject: Subject) -> tuple[str, tuple[object, ...]]:
+    if isinstance(subject, Prefix):
+        slots = tuple(slot_of(around(subject.first, length).first, length) for length in range(1, subject.length + 1))
+        return f"address in ({', '.join('?' * len(slots))})", slots
+    if isinstance(subject, int):
+        return f"address = ? and address < {FIRST_SLOT}", (subject,)
+    if isinstance(subject, str):
+        return "lower(cast(hostname as text)) = lower(?)", (subject,)
+    if len(subject) != MAC_SIZE:
+        return f"address >= {FIRST_SLOT} and substr(mac, {DUID_AT + 1}) = ?", (subject,)
+    return "mac between ? and ?", (subject, subject + b"\xff" * any(subject))  # zeros in a holder key: unknown
 
 
 def last_entry_before(path: Path, at: float) -> float:

@@ -12,6 +12,7 @@ from ..authority import states
 from ..config import NEVER
 from ..identity.peer import Peer
 from ..policy import LONGEST_GRANT_S
+from ..pool import FIRST_SLOT
 from ..state.component import Component
 from ..state.lease import SELF
 from ..state.replica_sets import NOBODY, ReplicaSet
@@ -33,9 +34,13 @@ class RedundancyInspection(Component):
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         leases, context, channels = self._leases, self._context, self._components.channels
         unreplicated, recovering_s, takeover_s = 0, 0.0, 0.0
+        leases6 = unreplicated6 = 0
         for replicas in self._replica_sets.all():
+            leased = leases.usage(replicas.index)[1]
+            leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
+            leases6 += leased6
             if self._lacks_replicas(replicas):
-                unreplicated += leases.usage(replicas.index)[1]
+                unreplicated, unreplicated6 = unreplicated + leased, unreplicated6 + leased6
             recovering_s = max(recovering_s, self._times.recovered_at(replicas, SELF) - now)
             if not replicas.has_active(SELF) and not replicas.uncompared:  # no member had all records
                 recovering_s = max(recovering_s, self._times.lost_leases_end_at(replicas) - now)
@@ -52,7 +57,7 @@ class RedundancyInspection(Component):
             leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s,
             LONGEST_GRANT_S if self._authority.has_older_nodes(now) else None, takeover_s, context.is_strict,
             context.absence.has_resigned, max(0.0, context.absence.waits_until - now),
-            self._components.roster.unreached(),
+            self._components.roster.unreached(), leases6, unreplicated6,
         )  # fmt: skip
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:

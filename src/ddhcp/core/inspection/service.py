@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from ..membership.strangers import StrangerView
+from ..pool import FIRST_SLOT
 from ..state.component import Component
 from ..state.lease import LEASED
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
 from ..wiring import Components
+from .slots import SlotInspection
 
 RECENT_S: Final = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
 FAILURES: Final = 3  # fewer are normal after roaming, and while a block is claimed
@@ -64,8 +66,9 @@ class ServiceView:
 class ServiceInspection(Component):
     """Judges a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
 
-    def __init__(self, components: Components) -> None:
+    def __init__(self, components: Components, slots: SlotInspection) -> None:
         super().__init__(components)
+        self._slots = slots
         self._outcomes = components.decisions.outcomes
         self._learning = components.learning
         self._strangers = components.strangers
@@ -74,8 +77,8 @@ class ServiceInspection(Component):
         """Return the servers that lease from this node's ranges without being its peers."""
         return self._strangers.view(now)
 
-    def view(self, now: float) -> ServiceView:
-        """Return what clients have got recently."""
+    def view(self, now: float, *, ipv6: bool = False) -> ServiceView:
+        """Return what the clients of one family have got recently."""
         is_claiming = self._learning.is_running or bool(self._table.claiming)
         patience_s = CLAIM_PATIENCE_S if is_claiming else PATIENCE_S
         unanswered: list[tuple[bytes, Attempts]] = []
@@ -84,11 +87,14 @@ class ServiceInspection(Component):
             found = self._outcomes.attempts[chaddr]
             if found.at < now - RECENT_S:
                 break
+            if (self._slots.client(chaddr) is not None) != ipv6:
+                continue
             if found.refusals >= FAILURES and found.refused_at >= now - RECENT_S:
                 refused.append((chaddr, found))
             elif found.silences >= FAILURES and now >= found.since + patience_s:
                 unanswered.append((chaddr, found))
-        return ServiceView(self._summary(unanswered, now), self._summary(refused, now), self._contested(now))
+        contested = tuple(each for each in self._contested(now) if (each.address >= FIRST_SLOT) == ipv6)
+        return ServiceView(self._summary(unanswered, now), self._summary(refused, now), contested)
 
     def _summary(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
         # A peer may have served the client unnoticed: by Rapid Commit, or at another access point.
@@ -101,7 +107,8 @@ class ServiceInspection(Component):
         failed = sum(x.is_offer_refused or x.reason in _CANNOT_SERVE for _, x in clients)
         served = sum(at >= now - RECENT_S for at in self._outcomes.served_at)
         seconds = now - min(x.since for _, x in clients)
-        return Unserved(len(clients), reason, chaddr, seconds, failed >= max(1, served))
+        devices = {client.duid if (client := self._slots.client(each)) else each for each, _ in clients}
+        return Unserved(len(devices), reason, chaddr, seconds, failed >= max(1, served))
 
     def _is_leased_since(self, chaddr: bytes, since: float) -> bool:
         """Return whether a replica has granted the client a lease at about ``since`` or later."""

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
 from ..address_set import Span, merge_spans
 from ..clients.subnets.network_options import addresses_in
 from ..compat.capabilities import plan_differs
@@ -14,6 +14,8 @@ from ..policy import Network
 from ..pool import Pool
 from ..state.component import Component
 from ..wiring import Components
+from .slots import SlotInspection
+from .subnets6 import Subnet6Inspection
 
 
 @dataclass(slots=True)
@@ -49,10 +51,12 @@ class SubnetView:
 
 
 class SubnetInspection(Component):
-    """Read-only queries about subnets and relays, at most linear in the size of the configuration."""
+    """Read-only queries about IPv4 subnets and relays, at most linear in the size of the configuration."""
 
-    def __init__(self, components: Components) -> None:
+    def __init__(self, components: Components, slots: SlotInspection) -> None:
         super().__init__(components)
+        self._slots = slots
+        self.ipv6 = Subnet6Inspection(components)
         self._policies = components.policies
         self._usage = components.usage
         self._relays = components.relays
@@ -60,12 +64,13 @@ class SubnetInspection(Component):
 
     @property
     def pool(self) -> Pool:
-        """The pool in use. Block indices refer to it, not to the configured one."""
-        return self._context.pool
+        """The IPv4 pool in use. Block indices refer to it, not to the configured one."""
+        return self._slots.ipv4_pool
 
     def free_here(self) -> int:
         """Return the number of addresses that this node can lease without claiming a block."""
-        return sum(map(self._leases.free_in_scope, self._leases.plan.scope_numbers))
+        plan = self._leases.plan
+        return sum(map(self._leases.free_in_scope, plan.scope_numbers[: plan.ipv4_scopes]))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""
@@ -111,6 +116,10 @@ class SubnetInspection(Component):
         subnet, context = self._leases.plan.subnet(scope), self._context
         own_s = subnet.profile.lease_time_s if subnet is not None else None
         return own_s or context.config.policy.everyone.lease_time_s or context.lease_time_s
+
+    def lease_time_at(self, address: int) -> int:
+        """Return the lease time of an address or slot, before classes and reservations apply."""
+        return self._lease_time_s(self._leases.plan.scope_at(address) or HOME_SCOPE)
 
     def lease_times(self) -> dict[Network, int]:
         """Return the lease time of each served subnet, before classes and reservations apply."""

@@ -14,7 +14,7 @@ from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
 from ..ownership.multicast_claims import INQUIRIES
-from ..pool import Pool
+from ..pool import FIRST_SLOT, Pool
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
@@ -22,10 +22,12 @@ from ..state.lease import DECLINED, LEASED
 from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, ReplicaPeerView, Sighting, Totals, Wait
 from ..wiring import Components
 from .redundancy import RedundancyInspection
+from .slots import SlotInspection
 
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
+_LAST = 0xFFFFFFFF
 
 
 def in_order(
@@ -48,10 +50,14 @@ def in_order(
 
 
 class Inspection(Component):
-    """Provides views of a node's state for the management API."""
+    """Provides views of a node's state for the management API.
+
+    Counts and lists are of IPv4 alone, unless asked otherwise. ``slots`` has the queries for IPv6.
+    """
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
+        self.slots = SlotInspection(components)
         self._learning = components.learning
         self._claimer = components.claimer
         self._peer_log = components.peer_log
@@ -79,23 +85,30 @@ class Inspection(Component):
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""
-        table, leases = self._table, self._leases
-        counts = table.counts
+        table, leases, ipv6 = self._table, self._leases, self.slots.totals()
+        counts = [count - slots for count, slots in zip(table.counts, ipv6.blocks, strict=True)]
         tentative = counts[BlockState.TENTATIVE] + counts[BlockState.ORPHAN]
-        blocks = (len(table.free), tentative, *counts[BlockState.CLAIMED : BlockState.ORPHAN])
+        blocks = (
+            len(table.free) - ipv6.blocks[BlockState.FREE],
+            tentative,
+            *counts[BlockState.CLAIMED : BlockState.ORPHAN],
+        )
         return Totals(
             blocks=blocks,
             orphans=counts[BlockState.ORPHAN],
-            held=len(self._holds),
+            held=len(self._holds) - ipv6.held,
             leases_free=leases.free_count,
-            leases_offered=leases.offered_count,
-            leases_leased=leases.leased_count,
-            bindings=len(leases),
+            leases_offered=leases.offered_count - ipv6.offered,
+            leases_leased=leases.leased_count - ipv6.leased,
+            bindings=len(leases) - ipv6.bindings,
             peers=len(self._peers) - sum(self._peers.get(node) is not None for node in self._peers.retired),
-            clients_waiting=self._demand.total,
+            clients_waiting=self._demand.total - ipv6.waiting,
             is_learning=self._learning.is_running,
             is_stopping=self._context.stopping,
             link_up=self._context.has_carrier,
+            leases_declined=leases.declined_count - ipv6.declined,
+            leases_replicated=leases.replica_count - ipv6.replicated,
+            ipv6=ipv6 if self.slots.is_in_use else None,
         )
 
     def wait(self, now: float) -> Wait | None:
@@ -134,10 +147,15 @@ class Inspection(Component):
         block = self._table.get(index)
         return self.view_of(block, now) if block is not None else None
 
+    def block_at(self, address: int, now: float) -> BlockView | None:
+        """Return a view of the block that an address or slot is in, or None if that is free or not in the pool."""
+        pool = self._context.pool
+        return self.block(pool.index_of(address), now) if address in pool else None
+
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
         """Return up to ``limit`` non-free address blocks from index ``first`` on, and the next index or None."""
         known, end = self._table.known, self._context.pool.index_limit
-        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_BLOCKS_SCANNED)
+        indices, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
         if len(indices) > limit:
             following = indices[limit]
         views = [self.view_of(known[index], now) for index in indices[:limit]]
@@ -146,7 +164,7 @@ class Inspection(Component):
     def census(self, first: int, end: int, cell_size: int) -> Census:
         """Count the blocks from ``first`` to below ``end`` by owner and state, in groups of ``cell_size`` blocks."""
         known, end = self._table.known, min(end, self._context.pool.index_limit)
-        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_BLOCKS_SCANNED)
+        indices, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
         cells: dict[int, dict[tuple[NodeIdentity, int], int]] = {}
         node_ids: dict[NodeIdentity, bytes] = {}
         for index in indices:
@@ -193,6 +211,11 @@ class Inspection(Component):
         lease = self._leases.at(address)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
+    def record(self, address: int) -> StoredLease | None:
+        """Return the latest binding of ``address``, or its replica."""
+        lease = self._leases.at(address)
+        return lease.stored() if lease is not None else None
+
     def lease_of(self, chaddr: bytes) -> StoredLease | None:
         """Return the latest binding of a client by its chaddr (16 bytes)."""
         lease = self._leases.of(b"", chaddr)
@@ -236,15 +259,19 @@ class Inspection(Component):
         return self._leases.is_reserved(address)
 
     def leases(
-        self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None = None, *, copies: bool = False
-    ) -> tuple[list[StoredLease], int | None]:
+        self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None = None, *, copies: bool = False,
+        ipv6: bool = False,
+    ) -> tuple[list[StoredLease], int | None]:  # fmt: skip
         """Return up to ``limit`` bindings that match ``wanted`` from address ``first`` on, and the next address.
 
         The next address is None after the last page. ``copies`` lists the replicated blocks instead of the own ones.
+        ``ipv6`` lists the slots instead of the IPv4 addresses.
         """
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
-        indices, following = self._by_address(blocks, first)
+        indices, following = self._by_address(
+            blocks, *((max(first, FIRST_SLOT), _LAST) if ipv6 else (first, FIRST_SLOT - 1))
+        )
         found: list[StoredLease] = []
         scanned = 0
         for index in indices:
@@ -261,12 +288,12 @@ class Inspection(Component):
                 found.append(row)
         return found, following
 
-    def _by_address(self, blocks: Collection[BlockIndex], first: int) -> tuple[list[BlockIndex], int | None]:
-        """Return one page of ``blocks`` in address order from ``first`` on, and where the next page starts."""
+    def _by_address(self, blocks: Collection[BlockIndex], first: int, last: int) -> tuple[list[BlockIndex], int | None]:
+        """Return one page of ``blocks`` in address order from ``first`` to ``last``, and where the next page starts."""
         pool = self._context.pool
         indices: list[BlockIndex] = []
         # Indices wrap around: blocks below the home prefix have the highest.
-        for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), 0xFFFFFFFF)):
+        for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), last)):
             if low <= high:
                 end = pool.index_of(high) + 1
                 found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_BLOCKS_SCANNED)

@@ -23,6 +23,7 @@ from ..identity.transport import Transport
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
 from .absence import Absence
+from .block_log import block_lines
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 from .peer_authentication import Authenticator
 
@@ -238,8 +239,8 @@ class Context:
         self.tally = Tally()
 
     def log(self, level: int, event: str, **fields: object) -> None:
-        """Emit one log line."""
-        self.effects.append(Log(level, event, fields))
+        """Emit one log line, or two if it lists blocks of both families."""
+        self.effects += block_lines(self.pool, level, event, fields)
 
     def log_client(self, level: int, event: str, client: dict[str, object], **fields: object) -> None:
         """Emit a log line about a client. DHCPv6 has events of its own, since readers of the others expect IPv4."""

@@ -7,7 +7,9 @@ from dataclasses import replace
 from ipaddress import IPv4Address
 from typing import Final
 
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
 from ...core import Node, dotted
+from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
 from ...settings import dhcp
 from ...swarm import MAX_NAME_BYTES
@@ -28,8 +30,9 @@ from .arguments import (
     string_argument,
 )
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
+from .families import leasable_argument
 from .reservation_list import ReservationList
-from .rows import hostname_text, mac_text, node_text
+from .rows import binding_fields, hostname_text, mac_text, node_text
 
 _MAX_CLIENT_ID_DIGITS: Final = 510
 
@@ -149,20 +152,25 @@ class ClientCommands:
         raise RequestError(f"{mac_text(mac)} is not on the deny list", "not-found")
 
     def release(self, arguments: Arguments) -> Deferred[Answer]:
-        """Release a lease on the node that holds it. ``mac`` and ``client_id``, if given, must match the client."""
-        address = address_argument(arguments, "address")
+        """Release a lease on the node that holds it. Any ``mac``, ``client_id`` and ``duid`` must match the client."""
+        address, text = leasable_argument(self._node, arguments)
+        duid = string_argument(arguments, "duid", MAX_SUBJECT)
         mac = mac_argument(arguments, "mac") if string_argument(arguments, "mac", MAX_SEARCH) else None
         has_id = arguments.get("client_id") is not None
         client_id = string_argument(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
 
         def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
-            if found is None:
-                raise RequestError(f"{dotted(address)} is not leased by any reachable node", "not-found")
+            if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
+                raise RequestError(f"{text} is not leased by any reachable node", "not-found")
             holder, client = found
-            if mac not in (None, client.mac) or client_id not in (None, client.client_id.hex()):
-                raise RequestError(
-                    f"{dotted(address)} is leased to another client by now: {mac_text(client.mac)}", "conflict"
-                )
+            if address < FIRST_SLOT:
+                who = mac_text(client.mac)
+                is_meant = mac in (None, client.mac) and client_id in (None, client.client_id.hex())
+            else:
+                held, who = client.binding, client.binding.duid.hex(":")
+                is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
+            if not is_meant:
+                raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")
             released = self._cluster.release_lease(holder, client, self._clock())
             return released.chain(lambda is_done: self._released(holder, client, is_done=is_done))
 
@@ -172,7 +180,14 @@ class ClientCommands:
         name = self._node.inspect.name_of(holder)
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
-        return settled({"released": dotted(client.address), "mac": mac_text(client.mac)})
+        return settled(_released_fields(client))
+
+
+def _released_fields(client: Client) -> Answer:
+    if client.address < FIRST_SLOT:
+        return {"released": dotted(client.address), "mac": mac_text(client.mac)}
+    fields = binding_fields(client.binding)
+    return {"released": fields["address"], "mac": fields["mac"], "duid": fields["duid"]}
 
 
 def _lease_row(client: Client) -> Answer:

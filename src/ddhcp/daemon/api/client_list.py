@@ -7,7 +7,11 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
-from ...core import Node, Pool, dotted
+from ...control_protocol.ipv6_subjects import read_duid, read_prefix
+from ...core import Node, Pool
+from ...core.ipv6.binding import Binding6, client_fields, ia_identity, leased_field
+from ...core.ipv6.holder import holds
+from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
 from ...core.views import Sighting
 from ...settings.addresses import read_mac
@@ -15,6 +19,7 @@ from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..runtime.deferred import Deferred
+from .families import cursor_text
 from .lease_list import LeaseList
 from .rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 
@@ -24,18 +29,22 @@ Row = dict[str, object]
 
 
 class ClientList:
-    """Paginates the clients of all nodes in address order."""
+    """Paginates the clients of all nodes in address order or, with ``ipv6``, their DHCPv6 leases in slot order."""
 
-    def __init__(self, node: Node, pool: Pool, leases: LeaseList, cluster: ClusterDispatcher) -> None:
+    def __init__(
+        self, node: Node, pool: Pool, leases: LeaseList, cluster: ClusterDispatcher, *, ipv6: bool = False
+    ) -> None:
+        self._ipv6 = ipv6
         self._node = node
         self._pool = pool
         self._leases = leases
         self._cluster = cluster
-        self._lease_query = cluster.lease_query
+        self._lease_query = cluster.lease_query6 if ipv6 else cluster.lease_query
 
     def first_page(self, limit: int, now: float, *, count_only: bool) -> Row | Deferred[Row]:
         """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
-        asked = self._cluster.query_all_leases(now)
+        is_futile = self._ipv6 and not self._node.inspect.slots.is_in_use
+        asked = None if is_futile else self._cluster.query_all_leases(self._lease_query, now)
         if asked is None:
             return self.page(0, limit, now, count_only=count_only)
         return asked.map(lambda at: self.page(0, limit, at, count_only=count_only))
@@ -45,8 +54,9 @@ class ClientList:
 
         ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
         ``about``: return only the clients of the page that have this MAC address or host name, which is as fast.
+            For IPv6 it may also be a DUID, or an address or prefix that the lease contains.
         """
-        leases, following = self._node.inspect.leases(first, limit)
+        leases, following = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
         found = self._lease_query.result
         others = found.clients if found is not None else ()
         at = bisect_left(others, first, key=lambda reported: reported.client.address)
@@ -68,12 +78,12 @@ class ClientList:
         ends += addresses[limit : limit + 1]
         shown = addresses[:limit]
         if about:
-            is_wanted = self._matcher(about)
+            is_wanted = self._ipv6_matcher(about) if self._ipv6 else self._matcher(about)
             shown = [address for address in shown if is_wanted(chosen[address])]
         return {
             **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
-            "next": dotted(min(ends)) if ends else None,
+            "next": cursor_text(min(ends, default=None)),
             "nodes": self._nodes(),
         }
 
@@ -88,6 +98,18 @@ class ClientList:
 
         return matches
 
+    def _ipv6_matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
+        network, duid, mac = read_prefix(subject), read_duid(subject), read_mac(subject)
+        if network is not None:
+            wanted = Prefix(int(network.network_address), network.prefixlen)
+            return lambda client: holds(self._binding(client), wanted)
+        if duid is not None:
+            return lambda client: self._binding(client).duid == duid
+        return self._matcher(subject) if mac is None else lambda client: self._binding(client).mac == mac
+
+    def _binding(self, client: StoredLease | ReportedLease) -> Binding6:
+        return self._node.inspect.slots.binding(client) if isinstance(client, StoredLease) else client.client.binding
+
     def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the local replicas of running leases, and the next cursor.
 
@@ -95,9 +117,11 @@ class ClientList:
         """
         found, inspect = self._lease_query.result, self._node.inspect
         private = {node for node, why in found.missing.items() if why == "private"} if found is not None else set()
-        return inspect.leases(
-            first, limit, lambda x: x.expires_at > now and inspect.copied_from(x.address) not in private, copies=True
-        )
+
+        def is_listed(lease: StoredLease) -> bool:
+            return lease.expires_at > now and inspect.copied_from(lease.address) not in private
+
+        return inspect.leases(first, limit, is_listed, copies=True, ipv6=self._ipv6)
 
     def _row(self, client: StoredLease | ReportedLease, now: float) -> Row:
         if isinstance(client, StoredLease):
@@ -105,6 +129,10 @@ class ClientList:
         x, reported_at = client.client, client.at
         identity = b"\0" + x.client_id if x.client_id else b"\1"
         lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, reported_at + x.left_s)
+        if self._ipv6:
+            held = x.binding
+            lease.identity = ia_identity(0, held.iaid, held.duid)
+            lease.relay_info = leased_field(held.address, held.length) + client_fields(held.mac, 0, False, b"", b"")
         seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect

@@ -11,14 +11,16 @@ import time
 from collections.abc import Callable
 from functools import cached_property
 from ipaddress import AddressValueError, IPv4Address
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from ... import __version__, build
 from ...control_protocol.classic_responses import STATE_NAMES
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
 from ...core import Node, Pool, dotted
 from ...core import events as e
 from ...core.policy import OWN_OPTIONS
+from ...core.pool import FIRST_SLOT
 from ...core.state.blocks import BlockState
 from ...core.state.lease import LeaseState
 from ...core.views import PeerView
@@ -35,7 +37,6 @@ from .arguments import (
     Answer,
     Arguments,
     RequestError,
-    address_argument,
     bool_argument,
     int_argument,
     string_argument,
@@ -44,6 +45,7 @@ from .client_commands import ClientCommands
 from .client_list import ClientList
 from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
+from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
 from .health import FAILING, DaemonState, problems, worst_level
 from .lease_list import LeaseList
 from .redundancy import is_off, redundancy_problems, redundancy_status
@@ -59,6 +61,9 @@ from .service import service_problems
 from .strangers import stranger_problems
 from .subnets import subnet_problems, subnet_rows
 from .verdicts import declare_peer_down, end_waits, retire_peer
+
+if TYPE_CHECKING:
+    from .dhcp6.explain import Explainer
 
 API_VERSION = 1
 DEFAULT_PAGE = 200
@@ -124,7 +129,7 @@ class Api:
             "map": self._map,
             "leases": self._leases,
             "peers": self._peers,
-            "subnets": lambda arguments: {"subnets": subnet_rows(self._node, self._clock())},
+            "subnets": self._subnets,
             "events": self._events,
             "explain": self._explain,
             "history": lambda arguments: self._host.history(arguments),
@@ -176,6 +181,16 @@ class Api:
         return ClientList(self._node, self._pool, self._leases_of_node, self.cluster)
 
     @cached_property
+    def _clients6(self) -> ClientList:
+        return ClientList(self._node, self._pool, self._leases_of_node, self.cluster, ipv6=True)
+
+    @cached_property
+    def _explainer6(self) -> Explainer:
+        from .dhcp6.explain import Explainer
+
+        return Explainer(self._node, self._clock)
+
+    @cached_property
     def _hosts(self) -> ReservationList:
         return ReservationList(self._node, self._host.shared_config, self._recent)
 
@@ -223,6 +238,12 @@ class Api:
         found += self._config.problems() + subnet_problems(node, usage, now)
         found += stranger_problems(node, now)
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
+        ipv6 = None
+        if totals.ipv6 is not None:
+            from .dhcp6.status import ipv6_status
+
+            ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
+            found += ipv6_problems
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
@@ -266,6 +287,7 @@ class Api:
                 "used": sum(each.used for each in usage),
                 "free": sum(each.free for each in usage),
             },
+            "ipv6": ipv6,
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy),
             "registry": registry
@@ -296,6 +318,15 @@ class Api:
 
     def _statistics(self, arguments: Arguments) -> Answer:
         return {"statistics": self._host.statistics()}
+
+    def _subnets(self, arguments: Arguments) -> Answer:
+        node, now = self._node, self._clock()
+        answer: Answer = {"subnets": subnet_rows(node, now), "subnets6": []}
+        if node.config.policy.subnets6:
+            from .dhcp6.subnets import subnet6_rows
+
+            answer["subnets6"] = subnet6_rows(node, now)
+        return answer
 
     def _blocks(self, arguments: Arguments) -> Answer:
         first = int_argument(arguments, "after", 0, self._pool.index_limit)
@@ -343,23 +374,30 @@ class Api:
 
     def _leases(self, arguments: Arguments) -> Answer | Deferred[Answer]:
         """List the leases of this node or of all nodes. In the latter case the first page queries the peers."""
-        first = address_argument(arguments, "after") if arguments.get("after") is not None else 0
+        if not asks_for_ipv6(arguments):
+            return self._lease_page(arguments, ipv6=False)
+        page = self._lease_page(arguments, ipv6=True)  # older daemons ignore the argument, so the answer repeats it
+        return page.map(lambda found: found | {"family": 6}) if isinstance(page, Deferred) else page | {"family": 6}
+
+    def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> Answer | Deferred[Answer]:
+        first = cursor_argument(arguments)
         limit = int_argument(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, minimum=1)
         if bool_argument(arguments, "everywhere"):
             if any(arguments.get(name) for name in ("search", "state", "copies")):
                 raise RequestError('"everywhere" returns all leases and takes no filter')
-            clients, now, count_only = self.clients, self._clock(), bool_argument(arguments, "count")
+            clients = self._clients6 if ipv6 else self.clients
+            now, count_only = self._clock(), bool_argument(arguments, "count")
             if first:
-                about = string_argument(arguments, "about", MAX_SEARCH)
+                about = string_argument(arguments, "about", MAX_SUBJECT)
                 return clients.page(first, limit, now, count_only=count_only, about=about)
             return clients.first_page(limit, now, count_only=count_only)
-        search = string_argument(arguments, "search", MAX_SEARCH)
+        search = string_argument(arguments, "search", MAX_SUBJECT if ipv6 else MAX_SEARCH)
         state = string_argument(arguments, "state", MAX_SEARCH)
         if state and state not in LEASE_STATES:
             raise RequestError(f'"state" must be one of {", ".join(LEASE_STATES)}')
         copies = bool_argument(arguments, "copies")
-        rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies)
-        return {"leases": rows, "next": dotted(following) if following is not None else None}
+        rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies, ipv6=ipv6)
+        return {"leases": rows, "next": cursor_text(following)}
 
     def _peers(self, arguments: Arguments) -> Answer:
         limit = int_argument(arguments, "limit", MAX_PAGE, MAX_PAGE, minimum=1)
@@ -385,17 +423,24 @@ class Api:
         }
 
     def _explain(self, arguments: Arguments) -> Answer:
-        subject = string_argument(arguments, "subject", MAX_SEARCH)
-        now = self._clock()
+        subject = string_argument(arguments, "subject", MAX_SUBJECT)
+        now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
+        if (prefix := prefix_argument(arguments, "subject")) is not None:
+            return self._explainer6.address(prefix)
+        if (duid := read_duid(subject)) is not None:
+            return self._explainer6.client(duid)
         chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
         if chaddr is not None:
             explained = explain_client(self._node, self._pool, chaddr, now, self._leases_of_node.row)
-            return explained | {"because": explained["because"] + self._hosts.explain(chaddr, now)}
+            explained["because"] += self._hosts.explain(chaddr, now)
+            return self._explainer6.with_device(explained, chaddr) if has_ipv6 else explained
+        if has_ipv6 and (named := self._explainer6.called(subject)) is not None:
+            return named
         try:
             address = int(IPv4Address(subject))
         except AddressValueError:
             raise RequestError(
-                f"{subject!r} is neither an IPv4 address (10.0.0.5) nor a hardware address (02:00:00:00:00:01)"
+                f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01) nor a DUID"
             ) from None
         return explain_address(self._node, self._pool, address, now, self._leases_of_node.row)
 
@@ -445,7 +490,7 @@ class Api:
         return {
             "hosts": [reservation_row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
-            "held": [dotted(address) for address in self._node.held()],
+            **self._held(),
             "shared": shared,
             "denied": denied,
             "next": end if len(hosts) > end or MAX_SHOWN in (len(shared), len(denied)) else None,
@@ -471,22 +516,30 @@ class Api:
         return self._options(arguments)
 
     def _reserve(self, arguments: Arguments) -> Answer:
-        address = address_argument(arguments, "address")
-        if address not in self._pool:
-            raise RequestError(f"{dotted(address)} is not in the pool {self._pool}")
+        address, text = leasable_argument(self._node, arguments)
+        if address < FIRST_SLOT and address not in self._pool:
+            raise RequestError(f"{text} is not in the pool {self._pool}")
+        if address >= FIRST_SLOT and str(self._node.inspect.slots.prefix_at(address)) != text:
+            raise RequestError(f"{text} is in no range or prefix pool; see `ddhcpctl subnets`")
         self._host.feed_event(e.HoldAddress(address))
         if address not in self._node.held():
-            raise RequestError(
-                f"{dotted(address)} cannot be withheld: it is never leased anyway, or too many are", "conflict"
-            )
-        return {"held": [dotted(held) for held in self._node.held()]}
+            raise RequestError(f"{text} cannot be withheld: it is never leased anyway, or too many are", "conflict")
+        return self._held()
 
     def _unreserve(self, arguments: Arguments) -> Answer:
-        address = address_argument(arguments, "address")
+        address, text = leasable_argument(self._node, arguments)
         if address not in self._node.held():
-            raise RequestError(f"{dotted(address)} is not held", "not-found")
+            raise RequestError(f"{text} is not held", "not-found")
         self._host.feed_event(e.HoldAddress(address, held=False))
-        return {"held": [dotted(held) for held in self._node.held()]}
+        return self._held()
+
+    def _held(self) -> Answer:
+        held = self._node.held()
+        prefixes = [self._node.inspect.slots.prefix_at(slot) for slot in held if slot >= FIRST_SLOT]
+        return {
+            "held": [dotted(address) for address in held if address < FIRST_SLOT],
+            "held6": [str(prefix) for prefix in prefixes if prefix is not None],
+        }
 
     def _drain(self, arguments: Arguments) -> Answer:
         ours = self._node.inspect.totals().blocks[BlockState.OURS]

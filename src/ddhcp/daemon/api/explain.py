@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from ...console.durations import duration
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.inspection.tables import Inspection
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
@@ -19,7 +20,7 @@ from .rows import address_text, block_row, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], dict[str, object]]
 
-_OUTCOMES = {
+OUTCOMES = {
     "offered": "answered with an offer",
     "granted": "acknowledged",
     "refused": "refused (DHCPNAK)",
@@ -78,9 +79,10 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     """Describe an address: its block, its lease and recent request outcomes for it."""
     answer: dict[str, object] = {"address": dotted(address), "in_pool": address in pool}
     if address not in pool:
+        decisions = decisions_for_address(node, address, None) if address < FIRST_SLOT else []
         return answer | {
             "block": None, "lease": None, "reserved": False,
-            "decisions": [_decision_row(*each, now) for each in _decisions_for_address(node, address, None)],
+            "decisions": [_decision_row(*each, now) for each in decisions],
             "because": [f"{dotted(address)} is not in the pool {pool}: no node leases it, and a client on "
                         "this network that asks for it is refused."],
         }  # fmt: skip
@@ -103,7 +105,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
         because += _describe_lease_and_location(lease, inspect, now)
     elif block is not None and block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
-    decisions = _decisions_for_address(node, address, lease)
+    decisions = decisions_for_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,
         "lease": row(lease) if lease is not None else None,
@@ -119,7 +121,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     lease = inspect.lease_of(chaddr)
     decisions = node.decisions.of(chaddr)
     decision = decisions[-1] if decisions else None
-    because = [_describe_decision(decision, now)] if decision is not None else []
+    because = [describe_decision(_decision_row(chaddr, decision, now))] if decision is not None else []
     is_denied = decision is not None and decision.reason in _DENIALS
     block: BlockView | None = None
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
@@ -147,7 +149,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     }
 
 
-def _decisions_for_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
+def decisions_for_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:
@@ -157,15 +159,19 @@ def _decisions_for_address(node: Node, address: int, lease: StoredLease | None) 
 
 
 def _decision_row(chaddr: bytes, decision: Decision, now: float) -> dict[str, object]:
+    address = dotted(decision.address) if decision.address else None
+    return {"mac": mac_text(chaddr), **decision_fields(decision, now), "address": address}
+
+
+def decision_fields(decision: Decision, now: float) -> dict[str, object]:
+    """Convert a decision to the fields of an API row that both families have."""
     return {
-        "mac": mac_text(chaddr),
         "ago_s": round(max(0.0, now - decision.at), 1),
         "times": decision.times,
         "message": decision.message,
         "outcome": decision.outcome,
         "reason": decision.reason,
         "why": _reason_text(decision),
-        "address": dotted(decision.address) if decision.address else None,
     }
 
 
@@ -175,12 +181,12 @@ def _reason_text(decision: Decision) -> str:
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))
 
 
-def _describe_decision(decision: Decision, now: float) -> str:
-    about = f" for {dotted(decision.address)}" if decision.address else ""
-    reason = _reason_text(decision)
-    outcome = _OUTCOMES.get(decision.outcome, decision.outcome)
-    text = f"Its last {decision.message}{about}, {duration(max(0.0, now - decision.at))} ago, was {outcome}"
-    return f"{text}: {reason}." if reason else f"{text}."
+def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTCOMES) -> str:
+    """Say what became of a client's last message, given its API row."""
+    about = f" for {row['address']}" if row["address"] else ""
+    outcome = outcomes.get(row["outcome"], row["outcome"])
+    text = f"Its last {row['message']}{about}, {duration(row['ago_s'])} ago, was {outcome}"
+    return f"{text}: {row['why']}." if row["why"] else f"{text}."
 
 
 def _describe_block(pool: Pool, index: BlockIndex, block: BlockView | None, totals: Totals) -> list[str]:
@@ -217,20 +223,26 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, tota
 
 
 def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
+    return describe_lease(lease, dotted(lease.address), mac_text(lease.chaddr), inspect, now)
+
+
+def describe_lease(lease: StoredLease, address: str, who: str, inspect: Inspection, now: float) -> list[str]:
+    """Describe the state of a lease and where its client is. ``address``, ``who``: what to call them."""
+    state = _describe_state(lease, address, who, now)
     place = inspect.place(lease.address)
     if not place or lease.state != "leased":
-        return [_describe_lease(lease, now)]
+        return [state]
     where = node_text(inspect.name_of(place), place)
-    return [_describe_lease(lease, now), f"The client was last seen on the network of {where}."]
+    return [state, f"The client was last seen on the network of {where}."]
 
 
-def _describe_lease(lease: StoredLease, now: float) -> str:
-    who, left_s = mac_text(lease.chaddr), lease.expires_at - now
+def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> str:
+    left_s = lease.expires_at - now
     left = duration(max(0.0, left_s))
-    address = dotted(lease.address)
     match lease.state:
         case "leased":
-            return f"{address} is leased to {who} for another {left}; other clients get a NAK."
+            others = "; other clients get a NAK" if lease.address < FIRST_SLOT else ""
+            return f"{address} is leased to {who} for another {left}{others}."
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept":

@@ -10,17 +10,21 @@ from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
 from typing import Any, Final
 
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
 from ...core import Node, dotted
+from ...core.ipv6.holder import read_holder
+from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_entry_before, read_periods
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
 from ..runtime.deferred import Deferred, both, settled
-from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, Arguments, RequestError, int_argument, string_argument
+from .arguments import MAX_NUMBER, Answer, Arguments, RequestError, int_argument, string_argument
+from .families import prefix_argument
 from .history_backfill import HistoryBackfill
 from .history_periods import Period, combined
 from .history_recorder import HistoryRecorder
-from .rows import ETHERNET_SIZE, address_text, hostname_text, mac_text, parse_mac
+from .rows import ETHERNET_SIZE, address_text, binding_fields, hostname_text, mac_text, parse_mac
 
 MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
 _OFF: Final = (
@@ -68,7 +72,7 @@ class History:
         return self._background(partial(read_periods, self._path, query, skip, limit))
 
     def answer(self, arguments: Arguments) -> Deferred[Answer]:
-        """Combine the lease history of all nodes for an address, MAC address or name. Raises :class:`RequestError`."""
+        """Combine the lease history of all nodes for an address, prefix or client. Raises :class:`RequestError`."""
         query = _query(arguments)
         if not self._recorder.retention_s and not self._cluster.shares_history:
             raise RequestError(_OFF, "conflict")
@@ -101,8 +105,10 @@ class History:
         return result
 
     def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> Answer:
+        found = [each for each in periods if query.matches(each.row)][:MAX_ROWS]
         return {
-            "history": [_row(each) for each in periods if query.matches(each.row)][:MAX_ROWS],
+            "history": [_row(each) for each in found if each.row.address < FIRST_SLOT],
+            "history6": [_row(each) for each in found if each.row.address >= FIRST_SLOT],
             "kept_s": self._recorder.retention_s,
             "silent": [self._name(node) for node in sorted(silent)],
         }
@@ -113,7 +119,8 @@ class History:
 
 def _query(arguments: Arguments) -> HistoryQuery:
     """Read ``subject``, and the Unix time ``at`` or the span from ``at`` to ``until``."""
-    subject = _subject(string_argument(arguments, "subject", MAX_SEARCH).strip())
+    text = string_argument(arguments, "subject", MAX_SUBJECT).strip()
+    subject = prefix_argument(arguments, "subject") or read_duid(text) or _subject(text)
     if arguments.get("at") is None:
         return HistoryQuery(subject)
     at = int_argument(arguments, "at", None, MAX_NUMBER)
@@ -128,7 +135,7 @@ def _subject(text: str) -> int | bytes | str:
         if (chaddr := parse_mac(text)) is not None:
             return chaddr[:ETHERNET_SIZE]
     if ":" in text or not text.strip("0123456789.") or not text.isprintable():
-        raise RequestError(f"{text!r} is neither an IPv4 address, a hardware address nor a host name")
+        raise RequestError(f"{text!r} is neither an IP address, a hardware address, a DUID nor a host name")
     return text
 
 
@@ -143,9 +150,11 @@ def _port_text(value: bytes) -> str | None:
 
 def _row(period: Period) -> Answer:
     row = period.row
-    return {
-        "address": dotted(row.address),
-        "mac": mac_text(row.mac),
+    fields: Answer = {"address": dotted(row.address), "mac": mac_text(row.mac)}
+    if row.address >= FIRST_SLOT:
+        fields = binding_fields(read_holder(row.mac))
+        del fields["iaid"]  # not recorded
+    return fields | {
         "hostname": hostname_text(row.hostname),
         "circuit_id": _port_text(row.circuit_id),
         "remote_id": _port_text(row.remote_id),

@@ -8,11 +8,15 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Sequence
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
 from ...core import Node
 from ...core.effects import SaveLease, SavePast, StoreEffect
+from ...core.ipv6.holder import holder_key
+from ...core.ipv6.prefix import BITS
+from ...core.ipv6.slots import slot_of
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease, StoredPast
 from ...dhcp import suboptions
 from ...primitives.identifiers import NodeIdentity
@@ -42,7 +46,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        self._written: dict[str, tuple[str, float]] = {}  # address -> MAC address and time of the last write
+        self._written: dict[int, tuple[bytes, float]] = {}  # address -> holder and time of the last write
         self._prune_at = math.inf
         self._unrecorded: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
 
@@ -59,7 +63,7 @@ class HistoryRecorder:
             return
         if not retention_s or not self.retention_s:
             # Clients with long leases may not be heard for days.
-            self._unrecorded = [(True, 0), (False, 0)] if retention_s else []
+            self._unrecorded = [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False) if retention_s]
             self._written.clear()
         self.retention_s, self._prune_at = retention_s, now
 
@@ -74,7 +78,9 @@ class HistoryRecorder:
             self._save(SavePast(None, time.time() - self.retention_s if self.retention_s else math.inf))
         if self._unrecorded:
             copies, first = self._unrecorded.pop()
-            leases, following = self._node.inspect.leases(first, LEASES_PER_STEP, copies=copies)
+            leases, following = self._node.inspect.leases(
+                first, LEASES_PER_STEP, copies=copies, ipv6=first >= FIRST_SLOT
+            )
             for lease in leases:
                 if lease.state == "leased":
                     self._save(self._of_lease(lease))
@@ -88,18 +94,17 @@ class HistoryRecorder:
 
     def on_hook(self, arguments: tuple[str, ...]) -> None:
         """Record an ACK of this node, or the end of a lease, given as hook arguments."""
-        if not self.retention_s or arguments[0] not in ("lease", "release"):
+        if not self.retention_s or arguments[0] not in ("lease", "release", "lease6", "release6"):
             return
-        kind, text, device = arguments
-        at, address, mac = time.time(), int(IPv4Address(text)), bytes.fromhex(device.replace(":", ""))
-        if kind == "release":
-            self._written.pop(text, None)
+        at, (address, mac) = time.time(), _address_and_holder(*arguments[1:])
+        if arguments[0].startswith("release"):
+            self._written.pop(address, None)
             self._save(_effect(StoredPast(address, mac, at, at)))
             return
-        written_for, written_at = self._written.get(text, ("", 0.0))
-        if written_for == device and 0 <= at - written_at < WRITE_INTERVAL_S:
+        written_for, written_at = self._written.get(address, (b"", 0.0))
+        if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:
             return
-        self._written[text] = (device, at)
+        self._written[address] = (mac, at)
         if len(self._written) > MAX_CACHED_WRITES:
             del self._written[next(iter(self._written))]
         is_own = self._node.inspect.lease(address) is not None
@@ -116,11 +121,13 @@ class HistoryRecorder:
             self._save(_effect(past))
 
     def _estimate_end(self, address: int, at: float) -> float:
-        times = (each.profile.lease_time_s for each in self._node.config.policy.subnets if address in each.network)
-        return at + (next(times, None) or self._node.lease_time_s) + WRITE_INTERVAL_S
+        return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
         at, mac, inspect = time.time(), lease.chaddr[:ETHERNET_SIZE], self._node.inspect
+        if lease.address >= FIRST_SLOT:
+            held = inspect.slots.binding(lease)
+            mac = holder_key(held.mac, held.address, held.length, held.duid)
         if lease.state != "leased":
             at -= max(0.0, self._clock() - lease.expires_at)  # it may have ended while this node was down
             return _effect(StoredPast(lease.address, mac, at, at))
@@ -134,6 +141,16 @@ class HistoryRecorder:
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
         )  # fmt: skip
         return _effect(past)
+
+
+def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[int, bytes]:
+    """Read the arguments of a hook call as the history stores them."""
+    octets = bytes.fromhex(mac.replace(":", "").strip("-"))
+    if duid is None:
+        return int(IPv4Address(address)), octets
+    text, _, bits = address.partition("/")
+    first, length = int(IPv6Address(text)), int(bits or BITS)
+    return slot_of(first, length), holder_key(octets, first, length, bytes.fromhex(duid.replace(":", "")))
 
 
 def _effect(past: StoredPast) -> SavePast:

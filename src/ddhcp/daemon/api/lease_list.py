@@ -5,11 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
 from ...core.records import StoredLease
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
-from .rows import ETHERNET_SIZE, hostname_text, lease_row
+from .rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
 
 LeaseFilter = Callable[[StoredLease], bool]
 
@@ -46,12 +47,21 @@ class LeaseList:
         return rows
 
     def page(
-        self, first: int, limit: int, *, search: str, state: str, copies: bool
+        self, first: int, limit: int, *, search: str, state: str, copies: bool, ipv6: bool = False
     ) -> tuple[list[dict[str, object]], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
-        wanted = _build_filter(search.strip().lower(), state, self.names())
-        found, following = self._node.inspect.leases(first, limit, wanted, copies=copies)
+        text = search.strip().lower()
+        wanted = self._ipv6_filter(text, state) if ipv6 else _build_filter(text, state, self.names())
+        found, following = self._node.inspect.leases(first, limit, wanted, copies=copies, ipv6=ipv6)
         return self._rows(found, is_replica=copies), following
+
+    def _ipv6_filter(self, text: str, state: str) -> LeaseFilter:
+        matches, slots, names = matcher(text), self._node.inspect.slots, self.names()
+
+        def has_text(lease: StoredLease) -> bool:
+            return matches(binding_fields(slots.binding(lease)) | {"hostname": hostname_text(names.of(lease))})
+
+        return lambda lease: state in ("", lease.state) and (not text or has_text(lease))
 
 
 def _build_filter(text: str, state: str, names: HostNames) -> LeaseFilter | None:

@@ -27,8 +27,10 @@ _MEANINGS = {
 def redundancy_status(view: RedundancyView) -> dict[str, object]:
     """Return the status's "redundancy" object, which shows how well leases are replicated."""
     return {
-        "leases": view.leases,
-        "unreplicated": view.unreplicated,
+        "leases": view.leases - view.leases6,
+        "unreplicated": view.unreplicated - view.unreplicated6,
+        "leases6": view.leases6,
+        "unreplicated6": view.unreplicated6,
         "peers": [
             {
                 "name": peer.name or None,

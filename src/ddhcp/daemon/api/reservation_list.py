@@ -78,7 +78,8 @@ class ReservationList:
         """Return the chaddr of the denied, reserved or unserved device with this name, which must be unique."""
         wanted = name.strip()
         found = [mac.ljust(CHADDR_SIZE, b"\0") for mac in labels.called(self._manager.shared, wanted)]
-        found = found or self._node.decisions.called(wanted.encode(errors="replace"))
+        unserved = self._node.decisions.called(wanted.encode(errors="replace"))
+        found = found or [chaddr for chaddr in unserved if self._node.inspect.slots.client(chaddr) is None]
         if len(found) > 1:
             macs = ", ".join(map(mac_text, found[:MAX_AMBIGUOUS_LISTED]))
             raise RequestError(f"{len(found)} devices are called {wanted!r}: {macs}; give the MAC address of one")

@@ -8,7 +8,9 @@ from ...control_protocol.classic_responses import STATE_NAMES
 from ...core import Pool, dotted
 from ...core.identity import peer
 from ...core.inspection.tables import Inspection
+from ...core.ipv6.binding import Binding6
 from ...core.policy import Reservation
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting
 from ...primitives.identifiers import NO_PEER, NodeIdentity
@@ -82,14 +84,11 @@ def lease_row(
     place = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
     name_of = inspect.name_of
     where = (seen.node or inspect.address) if seen is not None else NO_PEER
-    return {
-        "address": dotted(lease.address),
-        "mac": mac_text(lease.chaddr),
-        "client_id": client_id_text(lease) or None,
+    row = _ipv4_fields(lease, pool) if lease.address < FIRST_SLOT else binding_fields(inspect.slots.binding(lease))
+    return row | {
         "hostname": hostname_text(name),
         "state": lease.state,
         "expires_in_s": math.ceil(lease.expires_at - now),
-        "block": pool.index_of(lease.address),
         "at": address_text(place),
         "at_name": name_of(place) or None,
         "lessor": address_text(owner),
@@ -98,6 +97,26 @@ def lease_row(
         "there_s": _ago(seen.since, now) if seen is not None else None,
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
+    }
+
+
+def _ipv4_fields(lease: StoredLease, pool: Pool) -> dict[str, object]:
+    return {
+        "address": dotted(lease.address),
+        "mac": mac_text(lease.chaddr),
+        "client_id": client_id_text(lease) or None,
+        "block": pool.index_of(lease.address),
+    }
+
+
+def binding_fields(binding: Binding6) -> dict[str, object]:
+    """Convert a DHCPv6 binding to the fields of an API row."""
+    return {
+        "address": binding.text,
+        "type": "prefix" if binding.is_prefix else "address",
+        "duid": binding.duid.hex(":"),
+        "iaid": binding.iaid,
+        "mac": mac_text(binding.mac) or None,
     }
 
 

@@ -8,11 +8,12 @@ from collections.abc import Iterator, Sequence
 from ...console.durations import duration
 from ...core import Node, dotted
 from ...core.inspection.service import ContestedAddress, Unserved
-from ...core.inspection.subnets import SubnetUsage
+from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
 from .redundancy import END_WAIT, is_running, label, wait_s
 from .rows import mac_text
+from .subnets import Usage
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the node that owns the address does not answer. Check that node and the server link"
@@ -39,18 +40,27 @@ _REFUSALS = {
 }
 
 
-def service_problems(node: Node, usage: list[SubnetUsage], redundancy: RedundancyView, now: float) -> Iterator[Problem]:
-    """Yield the problems of clients that go unserved or share an address."""
-    view = node.service.view(now)
-    if view.unanswered is not None:
-        yield _unanswered(view.unanswered, [each for each in usage if each.is_served and each.size], redundancy)
+def service_problems(
+    node: Node, usage: Usage, redundancy: RedundancyView, now: float, *, ipv6: bool = False
+) -> Iterator[Problem]:
+    """Yield the problems of one family's clients that go unserved or share an address."""
+    view = node.service.view(now, ipv6=ipv6)
+    if (found := view.unanswered) is not None:
+        what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
+        cause, is_failing = _silence(found, [each for each in usage if each.is_served and each.size], redundancy)
+        yield Problem(
+            "clients-unanswered", FAILING if is_failing else WARNING,
+            f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
+            _example(node, found),
+        )  # fmt: skip
     if view.refused is not None:
-        yield _refused(view.refused)
+        yield _refused(node, view.refused, ipv6=ipv6)
     if view.contested:
-        yield _contested(view.contested)
+        yield _contested(node, view.contested)
 
 
-def _unanswered(found: Unserved, usage: list[SubnetUsage], redundancy: RedundancyView) -> Problem:
+def _silence(found: Unserved, usage: Usage, redundancy: RedundancyView) -> tuple[str, bool]:
+    """Return why clients get no reply, with the cure, and whether the node is failing."""
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
@@ -59,10 +69,7 @@ def _unanswered(found: Unserved, usage: list[SubnetUsage], redundancy: Redundanc
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
         cause = _unusable(sum(each.free for each in usage), redundancy)
-    return Problem(
-        "clients-unanswered", FAILING if is_failing else WARNING,
-        f"No reply to {counted(found.clients, 'client')} for {duration(int(found.seconds))}: {cause}.", _example(found),
-    )  # fmt: skip
+    return cause, is_failing
 
 
 def _unusable(free: int, redundancy: RedundancyView) -> str:
@@ -88,22 +95,34 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
     )
 
 
-def _refused(found: Unserved) -> Problem:
+def _refused(node: Node, found: Unserved, *, ipv6: bool) -> Problem:
+    what, who = ("refusals of", "DHCPv6 client") if ipv6 else ("NAKs to", "client")
     cause = _REFUSALS.get(found.reason, "the address is not available")
     return Problem(
         "clients-refused", FAILING if found.is_failing else WARNING,
-        f"Repeated NAKs to {counted(found.clients, 'client')} for {duration(int(found.seconds))}: {cause}. Check the "
+        f"Repeated {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}. Check the "
         "ranges, classes and reservations on all servers; restart a client that insists on a wrong address.",
-        _example(found),
+        _example(node, found),
     )  # fmt: skip
 
 
-def _example(found: Unserved) -> str:
-    return f"See `ddhcpctl explain {mac_text(found.chaddr)}`."
+def _example(node: Node, found: Unserved) -> str:
+    client = _client(node, found.chaddr)
+    return f"See `ddhcpctl explain {client}`." if client else ""
 
 
-def _contested(found: Sequence[ContestedAddress]) -> Problem:
-    clients = [f"{mac_text(each.chaddr)} ({dotted(each.address)})" for each in found[:MAX_NAMED]]
+def _client(node: Node, chaddr: bytes) -> str:
+    """Return a client's MAC address or DUID; "" for a DHCPv6 client that only a peer has seen."""
+    client = node.inspect.slots.client(chaddr)
+    return mac_text(chaddr) if client is None else client.duid.hex(":")
+
+
+def _address(node: Node, address: int) -> str:
+    return dotted(address) if address < FIRST_SLOT else str(node.inspect.slots.prefix_at(address))
+
+
+def _contested(node: Node, found: Sequence[ContestedAddress]) -> Problem:
+    clients = [f"{_client(node, x.chaddr) or 'a client'} ({_address(node, x.address)})" for x in found[:MAX_NAMED]]
     left = duration(math.ceil(max(each.left_s for each in found)))
     return Problem(
         "addresses-contested", WARNING,

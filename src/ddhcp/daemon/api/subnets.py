@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from ...core import Node
 from ...core.inspection.subnets import SubnetUsage
+from ...core.inspection.subnets6 import PoolUsage
 from ...core.pool import dotted
 from ...primitives.identifiers import NodeIdentity
 from .health import FAILING, MAX_NAMED, WARNING, Problem
 from .rows import address_text
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
+
+Usage = Sequence[SubnetUsage | PoolUsage]
 
 _RELAY_ADVICE = {
     "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
@@ -40,7 +43,7 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
             "dns_servers": list(map(dotted, view.dns_servers)),
             "interfaces": view.interfaces,
             "relays": [str(relay).removesuffix("/32") for relay in view.relays],
-            "servers": [_name(node, address) for address in view.servers],
+            "servers": [node_name(node, address) for address in view.servers],
         }
         for view in node.subnets.views(now)
     ]
@@ -48,23 +51,25 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
 
 def subnet_problems(node: Node, usage: list[SubnetUsage], now: float) -> list[Problem]:
     """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
-    return [*_exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node, now)]
+    return [*exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node, now)]
 
 
-def _exhaustion(usage: list[SubnetUsage]) -> Iterator[Problem]:
+def exhaustion(usage: Usage, *, ipv6: bool = False) -> Iterator[Problem]:
+    """Report the subnets and prefix pools of one family that are full, or nearly so."""
+    one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
     served = [each for each in usage if each.is_served and each.size]
     if full := [each for each in served if not each.free]:
         yield Problem(
             "pool-full", FAILING if len(full) == len(served) else WARNING,
-            f"No address is free in {_listed(full)}, so new clients there get none. Enlarge the range or shorten the "
+            f"No {one} is free in {_listed(full)}, so new clients there get none. Enlarge the range or shorten the "
             "leases.",
         )  # fmt: skip
     if short := [each for each in served if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        text = f"Few addresses are free in {_listed(short)}. Enlarge the range or shorten the leases."
+        text = f"Few {several} are free in {_listed(short)}. Enlarge the range or shorten the leases."
         yield Problem("pool-nearly-full", WARNING, text)
 
 
-def _listed(usage: list[SubnetUsage]) -> str:
+def _listed(usage: Usage) -> str:
     named = ", ".join(f"{each.network} ({each.size - each.free} of {each.size} taken)" for each in usage[:MAX_NAMED])
     return named if len(usage) <= MAX_NAMED else f"{named} and {len(usage) - MAX_NAMED} more subnets"
 
@@ -93,9 +98,10 @@ def _differences(node: Node, now: float) -> Iterator[Problem]:
         return
     absent = {peer.address for peer in node.inspect.known_peers(now) if peer.state != "up"}  # updated on return
     for address, found in [each for each in differences.items() if each[0] not in absent][:MAX_NAMED]:
-        text = f"Node {_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
+        text = f"Node {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
         yield Problem("plans-differ", WARNING, text)
 
 
-def _name(node: Node, address: NodeIdentity) -> str:
+def node_name(node: Node, address: NodeIdentity) -> str:
+    """Return a node's name, or else its address."""
     return node.inspect.name_of(address) or str(address_text(address))

@@ -48,20 +48,24 @@ class ClusterDispatcher:
         self._config = config
         self.shares_leases = True
         self.lease_query = LeaseQuery(self._targets, self._send)
+        self.lease_query6 = LeaseQuery(self._targets, self._send, ipv6=True)
         self.history = HistoryExchange(self._send)
         self._sync = ConfigSync(config, self._send, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
         self._lease_polls: Requests[m.LeaseReply] = Requests()
         self._releases: Replays[m.LeaseReply] = Replays()
-        self._timed = (self.lease_query, self._sync, self.confirmations, self.history.requests, self._lease_polls)
+        self._timed = (
+            self.lease_query, self.lease_query6, self._sync, self.confirmations, self.history.requests,
+            self._lease_polls,
+        )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # of the last message received, for the requests that follow from it
-        self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
+        self._waiting: list[tuple[float, LeaseQuery, Deferred[float]]] = []  # for the end of a query, with deadlines
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry management messages; infinity if never."""
-        return min([part.deadline() for part in self._timed] + [until for until, _ in self._waiting])
+        return min([part.deadline() for part in self._timed] + [until for until, _, _ in self._waiting])
 
     def run(self, now: float) -> None:
         """Run the due timers of configuration sync and of queries to peers."""
@@ -95,6 +99,7 @@ class ClusterDispatcher:
                 self._send(source, self._responder.page(message, now))
             case m.ClientsReply():
                 self.lease_query.handle_reply(source, message, now)
+                self.lease_query6.handle_reply(source, message, now)
                 self._settle(now)
             case m.LeaseRequest(release=b""):
                 self._send(source, self._reply_lease(message, now))
@@ -114,22 +119,22 @@ class ClusterDispatcher:
 
     # --- all leases -----------------------------------------------------------------------------
 
-    def query_all_leases(self, now: float) -> Deferred[float] | None:
+    def query_all_leases(self, query: LeaseQuery, now: float) -> Deferred[float] | None:
         """Query all nodes for their leases, unless the last result is recent.
 
         The result is the time at which all had replied or the wait timed out. None if there is nothing to wait for.
         """
-        self.lease_query.refresh(now)
-        if not self.lease_query.waiting:
+        query.refresh(now)
+        if not query.waiting:
             return None
         result: Deferred[float] = Deferred()
-        self._waiting.append((now + WAIT_S, result))
+        self._waiting.append((now + WAIT_S, query, result))
         return result
 
     def _settle(self, now: float) -> None:
         if self._waiting:
-            due = [result for until, result in self._waiting if until <= now or not self.lease_query.waiting]
-            self._waiting = [each for each in self._waiting if each[1] not in due]
+            due = [result for until, query, result in self._waiting if until <= now or not query.waiting]
+            self._waiting = [each for each in self._waiting if each[2] not in due]
             for result in due:
                 result.settle(now)
 
@@ -154,34 +159,34 @@ class ClusterDispatcher:
             replies, _ = found
             is_owner_silent = replies.keys().isdisjoint(self._remote_owner(address, now))
             replica = self._responder.replica(address, now) if is_owner_silent else None
-            holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients)
+            holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients if lease.holder)
             return next(holders, (NO_PEER, replica) if replica else None)
 
         return poll.map(choose)
 
-    def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
-        """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply.
+    def has_ended(self, address: int, holder: bytes, now: float) -> Deferred[bool]:
+        """Return whether ``holder`` no longer leases ``address``; False if the node responsible does not reply.
 
         While that node is down, this node's replica stands in.
         """
         if (client := self._responder.active(address, now)) is not None:
-            return settled(client.mac != mac)
+            return settled(client.holder != holder)
         owner, replica = self._remote_owner(address, now), self._responder.replica(address, now)
         if replica is not None and set(owner).isdisjoint(self.reachable(now)):
-            return settled(replica.mac != mac)
-        return self._is_gone(owner, address, mac, now)
+            return settled(replica.holder != holder)
+        return self._is_gone(owner, address, holder, now)
 
-    def _is_gone(self, peers: list[NodeIdentity], address: int, mac: bytes, now: float) -> Deferred[bool]:
+    def _is_gone(self, peers: list[NodeIdentity], address: int, holder: bytes, now: float) -> Deferred[bool]:
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def is_over(reply: m.LeaseReply) -> bool:
-            return not reply.is_private and all(lease.mac != mac for lease in reply.clients)
+            return not reply.is_private and all(lease.holder != holder for lease in reply.clients)
 
         return poll.map(lambda found: not found[1] and all(map(is_over, found[0].values())))
 
     def _remote_owner(self, address: int, now: float) -> list[NodeIdentity]:
-        pool, inspect = self._node.subnets.pool, self._node.inspect
-        block = inspect.block(pool.index_of(address), now) if address in pool else None
+        inspect = self._node.inspect
+        block = inspect.block_at(address, now)
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
 
     def release_lease(self, holder: NodeIdentity, client: m.Client, now: float) -> Deferred[bool]:
@@ -201,7 +206,7 @@ class ClusterDispatcher:
             if reply is None or reply.clients or sent == 1:
                 return settled(reply is not None and bool(reply.clients))
             # Version 0.3 does not repeat a lost confirmation: it finds no lease the second time.
-            return self._is_gone([holder], client.address, client.mac, self._now)
+            return self._is_gone([holder], client.address, client.holder, self._now)
 
         return self._lease_polls.poll([holder], request, now).chain(confirm)
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from ...core.ipv6.holder import MAC_SIZE
+from ...core.pool import FIRST_SLOT
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
@@ -24,12 +26,15 @@ class HistoryExchange:
         """Ask peers for their history. Raises ValueError if too many queries are in progress."""
         found: dict[Address, list[HistoryRow]] = {}
         asked: set[Address] = set()
+        subject = query.subject
+        is_mac = isinstance(subject, bytes) and len(subject) == MAC_SIZE
+        ipv4_subject = subject if isinstance(subject, int) or (isinstance(subject, bytes) and is_mac) else None
 
         def request(peer: Address, number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, query, skip))
             # A peer that ignored the first attempt may be of version 0.3, which knows only the older request.
-            if peer in asked and not skip and isinstance(query.subject, int | bytes):
-                self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
+            if peer in asked and not skip and ipv4_subject is not None:
+                self._send(peer, m.HistoryRequest(number, ipv4_subject, query.since * (query.since == query.until)))
             asked.add(peer)
 
         def accept(peer: Address, reply: m.PeriodsReply, skip: int, now: float) -> int:
@@ -70,7 +75,7 @@ class HistoryExchange:
             if isinstance(rows, Exception):
                 return
             if isinstance(request, m.HistoryRequest):
-                matching = [row for row in rows if query.matches(row)]
+                matching = [row for row in rows if query.matches(row) and row.address < FIRST_SLOT]
                 self._send(source, m.HistoryReply(request.number, tuple(matching[: m.HISTORY_PER_MESSAGE])))
             else:
                 self._send(source, m.periods_page(request.number, rows))

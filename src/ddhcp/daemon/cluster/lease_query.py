@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from ...core.pool import FIRST_SLOT
 from .messages import Client, ClientsReply, ClientsRequest
 from .requests import END, Address, Outcome, Requests
 
@@ -57,11 +58,16 @@ class QueryResult:
 
 
 class LeaseQuery:
-    """Queries all nodes for leases. ``targets(now)`` lists the peers; ``send(address, request)`` sends a request."""
+    """Queries all nodes for leases. ``targets(now)`` lists the peers; ``send(address, request)`` sends a request.
+
+    ``ipv6``: it asks for the leases of slots, and otherwise for those of IPv4 addresses.
+    """
 
     def __init__(
-        self, targets: Callable[[float], Iterable[Target]], send: Callable[[Address, ClientsRequest], None]
-    ) -> None:
+        self, targets: Callable[[float], Iterable[Target]], send: Callable[[Address, ClientsRequest], None], *,
+        ipv6: bool = False,
+    ) -> None:  # fmt: skip
+        self._ipv6 = ipv6
         self._targets = targets
         self._send = send
         self.result: QueryResult | None = None
@@ -125,7 +131,7 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def _request(self, address: Address, number: int, first: int) -> None:
-        self._send(address, ClientsRequest(number, first))
+        self._send(address, ClientsRequest(number, first or FIRST_SLOT * self._ipv6))
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
         addresses = [client.address for client in reply.clients]
@@ -136,11 +142,15 @@ class LeaseQuery:
         if reply.is_private:
             self._missing[source] = "private"
         room = MAX_CLIENTS - len(self._clients)
-        for client in reply.clients[:room]:
+        for client in filter(self._is_wanted, reply.clients[:room]):
             self._add_lease(ReportedLease(source, now, client))
         self._is_cut = self._is_cut or len(reply.clients) > room
         self._open[source] = True
-        return END if self._is_cut else reply.following
+        return END if self._is_cut or (reply.following >= FIRST_SLOT) != self._ipv6 else reply.following
+
+    def _is_wanted(self, client: Client) -> bool:
+        """Version 0.3 may store slots, and reports them as if they were IPv4 leases."""
+        return bool(client.binding.address) if self._ipv6 else client.address < FIRST_SLOT
 
     def _finish(self, address: Address, outcome: Outcome | Exception) -> None:
         del self._open[address]

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from typing import Final
 
 from ...core import Node
+from ...core.ipv6.holder import holder_key
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ..host_names import HostNames
 from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
@@ -24,7 +26,7 @@ class LeaseResponder:
 
     def page(self, request: ClientsRequest, now: float) -> ClientsReply:
         """Return as many leases as fit in one message, and the start of the next page."""
-        leases, following = self._node.inspect.leases(request.first, _PAGE_LEASES)
+        leases, following = self._node.inspect.leases(request.first, _PAGE_LEASES, ipv6=request.first >= FIRST_SLOT)
         clients: list[Client] = []
         space = CLIENTS_BYTES
         for lease in leases:
@@ -43,13 +45,16 @@ class LeaseResponder:
 
     def replica(self, address: int, now: float) -> Client | None:
         """Return this node's replica of another node's active lease, if it has one."""
-        leases, _ = self._node.inspect.leases(address, 1, copies=True)
+        leases, _ = self._node.inspect.leases(address, 1, copies=True, ipv6=address >= FIRST_SLOT)
         return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)
 
     def _client(self, lease: StoredLease, now: float) -> Client:
         seen = self._node.inspect.sighting(lease.address)
         left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))
         client_id = lease.identity[1:] if lease.identity[:1] == b"\0" else b""
+        if lease.address >= FIRST_SLOT:
+            x = self._node.inspect.slots.binding(lease)
+            client_id = holder_key(x.mac, x.address, x.length, x.duid) + x.iaid.to_bytes(4, "big")
         return Client(
             lease.address, lease.chaddr[:6], lease.state, left_s, _age(seen.since, now), _age(seen.heard_at, now),
             seen.node, client_id, self._names().of(lease)[:255],

@@ -9,12 +9,16 @@ from __future__ import annotations
 import enum
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import astuple, dataclass
+from dataclasses import dataclass
 from typing import Any, Final
 
+from ...core.ipv6.binding import Binding6
+from ...core.ipv6.holder import read_holder
+from ...core.ipv6.prefix import Prefix
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredHost
 from ...primitives.identifiers import NodeIdentity
-from ...store.history import LATEST, HistoryQuery, HistoryRow
+from ...store.history import LATEST, HistoryQuery, HistoryRow, Subject
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
 
@@ -27,6 +31,8 @@ _WANTS_REPLY, _IS_FALLBACK = 1, 2
 _IS_REMOVED, _HAS_ADDRESS = 1, 2
 _NODE_SIZE = 16
 _MAC_SIZE = 6
+_IAID_SIZE = 4
+_PREFIX: Final = struct.Struct("!16sB")
 _MULTICAST_BIT = 1
 
 _NUMBER: Final = struct.Struct("!I")
@@ -37,10 +43,10 @@ _HOST_DIGESTS: Final = struct.Struct(f"!B{HOST_BUCKETS}I")  # flags, digests
 _HOST: Final = struct.Struct("!6sBQ8sIB")  # MAC, flags, version, author, address, length of the name that follows
 _HISTORY_REQUEST: Final = struct.Struct("!IQ")  # number, Unix time or 0; followed by an IPv4 or MAC address
 _HISTORY_ROW: Final = struct.Struct("!I6sQQQ")  # address, MAC; Unix times of start, last renewal, end or 0
-# Number, rows to skip, Unix times from and to, kind of subject; followed by an IPv4 or MAC address or a name, if any.
+# Number, rows to skip, Unix times from and to, kind of subject; followed by the subject, if any.
 _PERIODS_REQUEST: Final = struct.Struct("!IIQQB")
-_PERIODS_REPLY: Final = struct.Struct("!I?")  # number, has more; followed by history rows, each with its four texts
-_SUBJECT_KINDS: Final = (int, bytes, str, type(None))
+_PERIODS_REPLY: Final = struct.Struct("!I?")  # number, has more; followed by history rows, each with its five texts
+_SUBJECT_KINDS: Final = (int, bytes, str, type(None), Prefix)
 _MAX_TEXT_BYTES: Final = 255  # of a text in a history row, which follows its length
 _SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests; followed by the note
 _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
@@ -59,7 +65,7 @@ class MessageError(ValueError):
 
 @dataclass(slots=True, frozen=True)
 class ClientsRequest:
-    """Asks a peer for a page of its leases, starting at address ``first``."""
+    """Asks a peer for a page of its leases, starting at address ``first``: of IPv6 if that is a slot."""
 
     number: int
     first: int
@@ -67,7 +73,10 @@ class ClientsRequest:
 
 @dataclass(slots=True, frozen=True)
 class Client:
-    """A lease as reported by the node that holds it."""
+    """A lease as reported by the node that holds it.
+
+    For a slot, ``mac`` is the start of the binding's digest, and ``client_id`` its holder key followed by the IAID.
+    """
 
     address: int
     mac: bytes
@@ -78,6 +87,16 @@ class Client:
     at: NodeIdentity  # the node that the client is attached to; empty for the sender
     client_id: bytes
     name: bytes
+
+    @property
+    def holder(self) -> bytes:
+        """What identifies the client in the lease history."""
+        return self.mac if self.address < FIRST_SLOT else self.client_id[:-_IAID_SIZE]
+
+    @property
+    def binding(self) -> Binding6:
+        """The DHCPv6 binding of a slot. Its address is 0 if the sender knows nothing of IPv6."""
+        return read_holder(self.holder, int.from_bytes(self.client_id[-_IAID_SIZE:], "big"))
 
 
 @dataclass(slots=True, frozen=True)
@@ -284,10 +303,12 @@ def _read_history_reply(data: bytes) -> HistoryReply:
 
 
 def _write_periods_request(request: PeriodsRequest) -> bytes:
-    subject, since, until = astuple(request.query)
+    subject, since, until = request.query.subject, request.query.since, request.query.until
     head = _PERIODS_REQUEST.pack(request.number, request.skip, since, until, _SUBJECT_KINDS.index(type(subject)))
     if isinstance(subject, int):
         return head + _NUMBER.pack(subject)
+    if isinstance(subject, Prefix):
+        return head + _PREFIX.pack(subject.first.to_bytes(16, "big"), subject.length)
     return head + (subject.encode() if isinstance(subject, str) else subject or b"")
 
 
@@ -296,15 +317,22 @@ def _read_periods_request(data: bytes) -> PeriodsRequest:
     rest = data[_PERIODS_REQUEST.size :]
     if kind >= len(_SUBJECT_KINDS):
         raise ValueError("unknown kind of subject")
-    wanted = _SUBJECT_KINDS[kind]
-    subject = _NUMBER.unpack(rest)[0] if wanted is int else rest.decode() if wanted is str else rest
-    return PeriodsRequest(
-        number, HistoryQuery(None if wanted is type(None) else subject, min(since, LATEST), min(until, LATEST)), skip
-    )
+    query = HistoryQuery(_read_subject(_SUBJECT_KINDS[kind], rest), min(since, LATEST), min(until, LATEST))
+    return PeriodsRequest(number, query, skip)
+
+
+def _read_subject(kind: type, data: bytes) -> Subject | None:
+    if kind is Prefix:
+        address, length = _PREFIX.unpack(data)
+        return Prefix(int.from_bytes(address, "big"), length)
+    if kind is int:
+        return int(_NUMBER.unpack(data)[0])
+    return data.decode() if kind is str else data if kind is bytes else None
 
 
 def _write_period(row: HistoryRow) -> bytes:
-    texts = (text[:_MAX_TEXT_BYTES] for text in (row.hostname, row.circuit_id, row.remote_id, row.node))
+    parts = (row.mac[_MAC_SIZE:], row.hostname, row.circuit_id, row.remote_id, row.node)
+    texts = (text[:_MAX_TEXT_BYTES] for text in parts)
     return _write_history_row(row) + b"".join(bytes((len(text),)) + text for text in texts)
 
 
@@ -325,11 +353,11 @@ def _read_periods_reply(data: bytes) -> PeriodsReply:
         address, mac, began, heard, ended = _HISTORY_ROW.unpack_from(data, position)
         position += _HISTORY_ROW.size
         texts: list[bytes] = []
-        for _ in range(4):
+        for _ in range(5):
             (size,) = struct.unpack_from("B", data, position)
             texts += struct.unpack_from(f"{size}s", data, position + 1)
             position += 1 + size
-        rows.append(HistoryRow(address, mac, began, heard, ended or None, *texts))
+        rows.append(HistoryRow(address, mac + texts[0], began, heard, ended or None, *texts[1:]))
     return PeriodsReply(number, tuple(rows), has_more)
 
 

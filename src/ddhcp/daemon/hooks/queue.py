@@ -6,10 +6,12 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from ...settings.hook_events import IPV6_CALLS
+
 MAX_QUEUED = 16384  # enough for a burst of clients after a power cut
 MAX_LOW_PRIORITY = 1024  # limit for calls that any host can trigger
-LOW_PRIORITY = frozenset({"inform", "conflict"})
-RECURRING = frozenset({"lease"})  # repeated at the next renewal, so safer to drop
+LOW_PRIORITY = frozenset({"inform", "conflict", "conflict6"})
+RECURRING = frozenset({"lease", "lease6"})  # repeated at the next renewal, so safer to drop
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +94,9 @@ class HookQueue:
 
 def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
     """Return the IP and MAC address by which duplicate hook calls are detected; nothing for calls with JSON input."""
-    return [(call.event in LOW_PRIORITY, each) for each in call.arguments[1:]] if call.document is None else []
+    # A DHCPv6 client renews several leases at once, so only the address tells its calls apart.
+    subjects = call.arguments[1:2] if call.event in IPV6_CALLS else call.arguments[1:]
+    return [(call.event in LOW_PRIORITY, each) for each in subjects] if call.document is None else []
 
 
 def _priority(call: Call) -> int:

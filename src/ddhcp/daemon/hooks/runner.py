@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, BinaryIO
 
 from ...console.errors import StartError
-from ...settings.hook_events import EVENTS
+from ...settings.hook_events import EVENTS, IPV6_CALLS
 from ...system import syscalls
 from ...system.clock import boot_time
 from ..logs.event_log import EventLog
@@ -31,7 +31,7 @@ MAX_RUN_S = 30.0  # a hook that runs longer is killed
 MAX_VARIABLE = 100_000  # characters; execve(2) rejects strings of 128 KiB (MAX_ARG_STRLEN)
 DROP_REPORT_S = 600.0  # how long a dropped call is reported as a problem
 
-_CLASSIC_NAMES = ("event", "address", "mac")  # names of a classic call's arguments
+_ARGUMENT_NAMES = ("event", "address", "mac", "duid")  # only calls about DHCPv6 have the last
 
 
 @dataclass(slots=True)
@@ -62,9 +62,9 @@ class Hooks:
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
-        """Queue a hook call with the classic (ddhcpd) daemon's arguments."""
-        if self.command is not None:
-            self._put(Call(arguments, dict(zip(_CLASSIC_NAMES, arguments, strict=False))))
+        """Queue a hook call with the classic (ddhcpd) daemon's arguments. Those about DHCPv6 must be enabled."""
+        if self.command is not None and (arguments[0] not in IPV6_CALLS or arguments[0] in self.events):
+            self._put(Call(arguments, dict(zip(_ARGUMENT_NAMES, arguments, strict=False))))
 
     def call_for_event(self, name: str, fields: Mapping[str, object]) -> None:
         """Queue a hook call for a log event, if the corresponding hook event is enabled."""

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from starlette.applications import Starlette
+from starlette.convertors import StringConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import JSONResponse, Response
@@ -26,6 +27,15 @@ from .static_files import FILES
 _STATUS_CODES = {"bad-request": 400, "not-found": 404, "conflict": 409}
 
 RenderMetrics = Callable[[Mapping[str, Any]], bytes]
+
+
+class _PrefixConvertor(StringConvertor):
+    """Matches one segment of a URL path, and a prefix length after it."""
+
+    regex = "[^/]+(?:/[0-9]+)?"
+
+
+register_url_convertor("prefix", _PrefixConvertor())
 
 
 def make_app(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -28,8 +29,8 @@ class Endpoint:
 
     @property
     def pattern(self) -> str:
-        """The URL path in Starlette's syntax. A network in CIDR notation contains a slash."""
-        return self.path.replace("{network}", "{network:path}")
+        """The URL path in Starlette's syntax. A network or prefix in CIDR notation contains a slash."""
+        return re.sub("{(address|subject)}", r"{\1:prefix}", self.path.replace("{network}", "{network:path}"))
 
     def is_in_path(self, name: str) -> bool:
         """Return whether an API parameter is a URL path segment."""

@@ -44,6 +44,11 @@ def with_optional(schema: Schema, /, **properties: Schema) -> Schema:
     return schema | {"properties": schema["properties"] | properties}
 
 
+def either(*schemas: Schema) -> Schema:
+    """Build the JSON Schema of a value that has one of several forms."""
+    return {"anyOf": list(schemas)}
+
+
 def nullable(schema: Schema) -> Schema:
     """Extend a JSON Schema to allow null as well."""
-    return {"anyOf": [schema, {"type": "null"}]} if "title" in schema else schema | {"type": [schema["type"], "null"]}
+    return either(schema, {"type": "null"}) if "title" in schema else schema | {"type": [schema["type"], "null"]}

@@ -26,15 +26,22 @@ _DIRECTIONS = {"recv": "received", "send": "sent"}
 Labelled = dict[tuple[str, ...], int]
 
 
+class DhcpCounters:
+    """The counters of DHCPv4 or of DHCPv6."""
+
+    def __init__(self) -> None:
+        self.packets: Labelled = {}
+        self.messages: Labelled = {}
+        self.bytes: Labelled = {}
+        self.drops: Labelled = {}
+        self.outcomes: Labelled = {}
+
+
 class Counters:
     """Maps the node's flat, ddhcpd-compatible counter names to labelled metrics."""
 
     def __init__(self, statistics: Mapping[str, int]) -> None:
-        self.dhcp_packets: Labelled = {}
-        self.dhcp_messages: Labelled = {}
-        self.dhcp_bytes: Labelled = {}
-        self.dhcp_drops: Labelled = {}
-        self.dhcp_outcomes: Labelled = {}
+        self.dhcp = {"dhcp": DhcpCounters(), "dhcp6": DhcpCounters()}
         self.swarm_packets: Labelled = {}
         self.swarm_bytes: Labelled = {}
         self.swarm_messages: Labelled = {}
@@ -50,16 +57,16 @@ class Counters:
         direction = _DIRECTIONS.get(rest[:4]) if rest[4:5] == "_" else None
         subject = rest[5:]
         match area, direction:
-            case "dhcp", None if rest.startswith("drop."):
-                self.dhcp_drops[rest.removeprefix("drop."),] = value
-            case "dhcp", None:
-                self.dhcp_outcomes[rest,] = value
-            case "dhcp", str() if subject == "pkg":
-                self.dhcp_packets[direction,] = value
-            case "dhcp", str() if subject == "byte":
-                self.dhcp_bytes[direction,] = value
-            case "dhcp", str():
-                self.dhcp_messages[direction, subject] = value
+            case "dhcp" | "dhcp6", None if rest.startswith("drop."):
+                self.dhcp[area].drops[rest.removeprefix("drop."),] = value
+            case "dhcp" | "dhcp6", None:
+                self.dhcp[area].outcomes[rest,] = value
+            case "dhcp" | "dhcp6", str() if subject == "pkg":
+                self.dhcp[area].packets[direction,] = value
+            case "dhcp" | "dhcp6", str() if subject == "byte":
+                self.dhcp[area].bytes[direction,] = value
+            case "dhcp" | "dhcp6", str():
+                self.dhcp[area].messages[direction, subject] = value
             case ("mcast" | "direct") as channel, str() if subject in ("pkg", "byte"):
                 into = self.swarm_packets if subject == "pkg" else self.swarm_bytes
                 into[direction, "multicast" if channel == "mcast" else "unicast"] = value
@@ -107,7 +114,13 @@ class _Snapshot(Collector):
     def collect(self) -> Iterator[Metric]:
         yield from _node(self._status)
         yield from _redundancy(self._status["redundancy"])
-        yield from _counters(Counters(self._status["statistics"]))
+        counters = Counters(self._status["statistics"])
+        yield from _dhcp_counters("ddhcp_dhcp", "DHCP", counters.dhcp["dhcp"])
+        yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), counters.dhcp["dhcp"].bytes)
+        if self._status.get("ipv6"):
+            yield from _ipv6(self._status)
+            yield from _dhcp_counters("ddhcp_dhcp6", "DHCPv6", counters.dhcp["dhcp6"])
+        yield from _counters(counters)
         yield _histogram(
             "ddhcp_dhcp_handling_seconds", "Processing time of a DHCP message, excluding disk writes",
             self._histograms["handling"],
@@ -194,17 +207,35 @@ def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_wait_seconds", "Time until all waits for unknown leases have ended", status["wait_s"])
 
 
+def _ipv6(status: Mapping[str, Any]) -> Iterable[Metric]:
+    pools = {}
+    for subnet in status.get("subnets6", ()):
+        pools[subnet["network"], "addresses"] = subnet
+        pools.update({(subnet["network"], pool["prefix"]): pool for pool in subnet["prefix_pools"]})
+    for key, text in (("size", ""), ("used", " that are in use"), ("free", " that are free")):
+        help_text = f"Dynamic addresses of an IPv6 subnet, or prefixes of a pool{text}, in the whole swarm"
+        metric = GaugeMetricFamily(f"ddhcp_dhcp6_pool_{key}", help_text, labels=("subnet", "pool"))
+        for labels, usage in pools.items():
+            metric.add_metric(labels, usage[key])
+        yield metric
+    leases, redundancy = status["ipv6"]["leases"], status["redundancy"]
+    by_state = {state: leases[state] for state in ("leased", "offered", "free")}
+    yield _gauges("ddhcp_dhcp6_leases", "Addresses and prefixes in this node's blocks by state", "state", by_state)
+    yield _gauge("ddhcp_dhcp6_clients_waiting", "IAs waiting for a free address or prefix", leases["waiting"])
+    yield _gauge("ddhcp_dhcp6_leases_stored", "Active DHCPv6 leases, replicas included", redundancy["leases6"])
+    yield _gauge("ddhcp_dhcp6_leases_unreplicated", "Those that lack a reachable replica", redundancy["unreplicated6"])
+    yield _gauge("ddhcp_dhcp6_routes", "Routes to delegated prefixes that this node keeps", status["ipv6"]["routes"])
+
+
+def _dhcp_counters(prefix: str, name: str, found: DhcpCounters) -> Iterable[Metric]:
+    yield _counter(f"{prefix}_packets", f"{name} packets", ("direction",), found.packets)
+    yield _counter(f"{prefix}_messages", f"{name} messages by type", ("direction", "type"), found.messages)
+    yield _counter(f"{prefix}_drops", f"{name} packets dropped", ("reason",), found.drops)
+    text = f"{name} requests with a special outcome, such as no free address"
+    yield _counter(f"{prefix}_outcomes", text, ("outcome",), found.outcomes)
+
+
 def _counters(found: Counters) -> Iterable[Metric]:
-    yield _counter("ddhcp_dhcp_packets", "DHCP packets", ("direction",), found.dhcp_packets)
-    yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), found.dhcp_bytes)
-    yield _counter("ddhcp_dhcp_messages", "DHCP messages by type", ("direction", "type"), found.dhcp_messages)
-    yield _counter("ddhcp_dhcp_drops", "DHCP packets dropped", ("reason",), found.dhcp_drops)
-    yield _counter(
-        "ddhcp_dhcp_outcomes",
-        "DHCP requests with a special outcome, such as no free address",
-        ("outcome",),
-        found.dhcp_outcomes,
-    )
     labels = ("direction", "channel")
     yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, found.swarm_packets)
     yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, found.swarm_bytes)

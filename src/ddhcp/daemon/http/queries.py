@@ -7,14 +7,20 @@ import contextlib
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from ipaddress import IPv4Address, IPv4Network
+from functools import reduce
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any
 
 from ...control_protocol.client_search import (
+    FIRST_CURSORS,
     Ranking,
     about,
     address_of,
+    address_order,
+    duid_of,
+    ipv6_subjects,
     is_in_order,
+    less_complete,
     matcher,
     name_filter,
     only_address,
@@ -43,7 +49,7 @@ MAX_QUEUED_SCANS = 32
 SAMPLE_EVERY_S = 10
 SAMPLES = 360  # one hour
 ENDED_STATES = ("kept", "released", "expired")
-_FIRST_ADDRESS = IPv4Address(1)  # a list from address 0 would query the peers
+FAMILIES = {"4": (4,), "6": (6,), "all": (4, 6)}
 
 
 class Unavailable(Exception):
@@ -204,66 +210,76 @@ class Queries:
         key = ("clients", *arguments.items())
         return await self._cached(key, CLIENTS_TTL_S, lambda: self._scan(self._clients(**arguments)))
 
-    async def all_clients(self) -> Object:
+    async def all_clients(self, family: str) -> Object:
         """Return all clients of all nodes, by address."""
 
         async def collect() -> Object:
-            pages = [page async for page in self._swarm_leases()]
-            return {"clients": [row for page in pages for row in page["leases"]], "nodes": pages[-1]["nodes"]}
+            pages = [page for each in FAMILIES[family] async for page in self._swarm_leases(each)]
+            rows = [row for page in pages for row in page["leases"]]
+            nodes: Object = reduce(less_complete, (page["nodes"] for page in pages if page["next"] is None), {})
+            return {"clients": rows if family == "4" else sorted(rows, key=address_order), "nodes": nodes}
 
         return await self._scan(collect())
 
     async def _clients(
         self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None,
-        ended: bool | None = None, quick: bool = False,
+        ended: bool | None = None, quick: bool = False, family: str = "4",
     ) -> Object:  # fmt: skip
         states = {each for each in LEASE_STATES if state in (None, each) and ended in (None, each in ENDED_STATES)}
         ranking, matches = Ranking(sort, skip + limit, is_descending=descending), matcher(search)
         may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not (search or subnet))
+        network = _network(subnet) if subnet else None
         nodes: Object = {}
         uncounted = 0
-        async for answer in self._subnet_leases(subnet, quick) if subnet else self._swarm_leases(quick=quick):
-            nodes = answer["nodes"]
-            ranking.add(row for row in answer["leases"] if row["state"] in states and matches(row))
-            if may_stop_early and ranking.total >= skip + limit:
-                uncounted = 0 if quick else await self._count(answer["next"], states)
-                break
+        for each in FAMILIES[family] if network is None else (network.version,):
+            # DHCPv6 leases come in no order, but sort after all others.
+            is_ordered = each == 4 or quick or ranking.total >= skip + limit
+            replied: Object = {}
+            async for answer in (
+                self._subnet_leases(network, quick) if network else self._swarm_leases(each, quick=quick)
+            ):
+                replied = answer["nodes"]
+                ranking.add(row for row in answer["leases"] if row["state"] in states and matches(row))
+                if may_stop_early and is_ordered and ranking.total >= skip + limit:
+                    uncounted += 0 if quick else await self._count(each, answer["next"], states)
+                    break
+            nodes = less_complete(nodes, replied)
         return {
             "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + uncounted, "nodes": nodes,
         }  # fmt: skip
 
-    async def _count(self, after: object, states: set[str]) -> int:
-        """Count the leases of all nodes that are in one of ``states``, starting at address ``after``."""
+    async def _count(self, family: int, after: object, states: set[str]) -> int:
+        """Count the leases of all nodes that are in one of ``states``, starting at the cursor ``after``."""
         total = 0
         for _ in range(MAX_STEPS):
             if after is None:
                 break
-            answer = await self.command("leases", everywhere=True, count=True, limit=MAX_PAGE, after=after)
+            answer = await self.command(
+                "leases", everywhere=True, family=family, count=True, limit=MAX_PAGE, after=after
+            )
             total += sum(answer["states"].get(state, 0) for state in states)
             after = answer["next"]
         return total
 
-    async def _subnet_leases(self, subnet: str, quick: bool) -> AsyncIterator[Object]:
-        try:
-            network = IPv4Network(subnet, strict=False)
-        except ValueError:
-            raise RequestError("subnet must be a network such as 10.0.5.0/24") from None
-        async for answer in self._swarm_leases(max(_FIRST_ADDRESS, network.network_address), quick=quick):
-            yield answer | {"leases": [row for row in answer["leases"] if IPv4Address(row["address"]) in network]}
-            if answer["next"] is not None and IPv4Address(answer["next"]) not in network:
+    async def _subnet_leases(self, network: IPv4Network | IPv6Network, quick: bool) -> AsyncIterator[Object]:
+        first = str(network.network_address) if network.version == 4 and int(network.network_address) else None
+        async for answer in self._swarm_leases(network.version, first, quick=quick):
+            rows = [row for row in answer["leases"] if ip_address(row["address"].partition("/")[0]) in network]
+            yield answer | {"leases": rows}
+            if network.version == 4 and answer["next"] is not None and ip_address(answer["next"]) not in network:
                 return
 
     async def _swarm_leases(
-        self, first: IPv4Address = _FIRST_ADDRESS, *, quick: bool = False, about: str | None = None
+        self, family: int = 4, first: str | None = None, *, quick: bool = False, about: str | None = None
     ) -> AsyncIterator[Object]:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
         for _ in range(0 if quick else PEER_POLLS):
-            answer = await self.command("leases", everywhere=True, limit=1)
+            answer = await self.command("leases", everywhere=True, family=family, limit=1)
             if not answer["nodes"]["waiting"]:
                 break
-        after, limit = str(first), MAX_PAGE if about else ROWS_PER_STEP
+        after, limit = first or FIRST_CURSORS[family], MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
-            answer = await self.command("leases", everywhere=True, limit=limit, after=after, about=about)
+            answer = await self.command("leases", everywhere=True, family=family, limit=limit, after=after, about=about)
             yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}
             after = answer["next"]
             if after is None:
@@ -285,18 +301,23 @@ class Queries:
             answer = await self.command("leases", everywhere=True, after=address, limit=1)
             clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
-            clients = await self._find_clients(found["mac"], about(found))
-        return with_location(found, clients)
+            clients = await self._find_clients(found["mac"], about(found)) if "mac" in found else []
+        clients6 = [row for each in ipv6_subjects(subject, found, clients) for row in await self._ipv6_leases(each)]
+        return with_location(found, clients, clients6)
 
     async def _address_of(self, name: str) -> str | None:
         called = await self._find_clients(name, name_filter(name))
+        called6 = [] if called else await self._ipv6_leases(name)
         try:
-            return address_of(name, called)
+            return address_of(name, called) or duid_of(name, called6)
         except ValueError as error:
             raise RequestError(str(error)) from None
 
     async def _find_clients(self, subject: str, wanted: Callable[[Object], bool]) -> list[Object]:
         return [row async for answer in self._swarm_leases(about=subject) for row in answer["leases"] if wanted(row)]
+
+    async def _ipv6_leases(self, subject: str) -> list[Object]:
+        return [row async for answer in self._swarm_leases(6, about=subject) for row in answer["leases"]]
 
     async def samples(self) -> Object:
         """Return the node's status samples of the last hour."""
@@ -309,6 +330,13 @@ class Queries:
             with contextlib.suppress(ValueError, KeyError, Busy, Unavailable):
                 self._samples.append(_sample(await self.status()))
             await asyncio.sleep(SAMPLE_EVERY_S)
+
+
+def _network(text: str) -> IPv4Network | IPv6Network:
+    try:
+        return ip_network(text, strict=False)
+    except ValueError:
+        raise RequestError("subnet must be a network such as 10.0.5.0/24 or 2001:db8:5::/64") from None
 
 
 def _failed(future: asyncio.Future[Object]) -> bool:
@@ -326,6 +354,8 @@ def _sample(status: Object) -> Object:
         "peers": status["peers"]["known"],
         "requests": counters.get("dhcp.recv_pkg", 0),
         "answers": counters.get("dhcp.send_pkg", 0),
+        "leased6": status["ipv6"]["leases"]["leased"] if status["ipv6"] else 0,
+        "requests6": counters.get("dhcp6.recv_pkg", 0),
         "naks": counters.get("dhcp.send_nak", 0),
         "swarm": counters.get("mcast.recv_pkg", 0) + counters.get("direct.recv_pkg", 0),
     }

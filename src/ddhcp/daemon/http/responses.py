@@ -10,6 +10,7 @@ from .json_schema import (
     Schema,
     array,
     boolean,
+    either,
     integer,
     ipv4,
     mapping,
@@ -31,6 +32,12 @@ def _counts(*names: str) -> Schema:
     return record(**dict.fromkeys(names, unsigned()))
 
 
+def _changed(title: str, schema: Schema, without: tuple[str, ...], /, **properties: Schema) -> Schema:
+    """Derive the schema of a DHCPv6 row from that of an IPv4 row."""
+    kept = {name: schema["properties"][name] for name in schema["required"] if name not in without}
+    return record(title, **kept | properties)
+
+
 _NODE_ID = string("Node ID; zeros if unknown", pattern="^[0-9a-f]{16}$")
 _WAIT = unsigned("Time for which this node avoids free addresses on which unknown leases may run")
 _NODE_NAME = nullable(string("Node name"))
@@ -38,6 +45,11 @@ _NODE_ADDRESS = nullable(string("The node's address on the server link"))
 _INSTANCE = string("Changes at each start of the daemon, when event numbers restart too")
 _IDENTIFIER = string("Stable identifier")
 MAC = string("MAC address")
+_LEASED6 = string("IPv6 address, or delegated prefix with its length")
+_DUID = string("DUID in hexadecimal, with colons")
+_CLIENT6 = {"duid": _DUID, "mac": nullable(string("MAC address, if the frame or a relay agent has told it"))}
+_BINDING6 = {"address": _LEASED6, "type": string(enum=["address", "prefix"]), **_CLIENT6}
+_USAGE = _counts("size", "used", "free", "free_here")
 OPTION_CODE = integer("DHCP option code", minimum=1, maximum=MAX_OPTION_CODE)
 
 ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readable message")))
@@ -91,7 +103,20 @@ STATUS = response(
     leases=_counts("leased", "offered", "free", "remembered", "waiting"),
     peers=_counts("known", "ddhcp", "classic"),
     addresses=_counts("subnets", "size", "used", "free"),
+    ipv6=nullable(
+        record(
+            subnets=unsigned(),
+            addresses=_USAGE,
+            prefixes=_USAGE,
+            leases=_counts("leased", "offered", "free", "remembered", "waiting"),
+            interfaces=array(string(), "Where DHCPv6 is served"),
+            routes=unsigned("Routes to delegated prefixes that this node keeps"),
+        )
+        | {"description": "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"}
+    ),
     redundancy=record(
+        leases6=unsigned("Active DHCPv6 leases stored on this node, replicas included"),
+        unreplicated6=unsigned("DHCPv6 leases stored on fewer reachable nodes than intended"),
         leases=unsigned("Active leases stored on this node, replicas included"),
         unreplicated=unsigned("Leases stored on fewer reachable nodes than intended"),
         peers=array(
@@ -190,9 +215,13 @@ LEASE = with_optional(
     ),
     maker=nullable(string("Device vendor; only in swarm-wide client lists")),
 )
-LEASES = response(leases=array(LEASE), next=nullable(string('Value of "after" for the next page')))
+LEASE6 = with_optional(
+    _changed("Lease6", LEASE, ("client_id", "block"), **_BINDING6, iaid=unsigned()), maker=LEASE["properties"]["maker"]
+)
+_ANY_LEASES = array(either(LEASE, LEASE6), "Lease6 only if the request has asked for IPv6")
+LEASES = response(leases=_ANY_LEASES, next=nullable(string('Value of "after" for the next page')))
 CLIENTS = response(
-    clients=array(LEASE),
+    clients=_ANY_LEASES,
     total=unsigned("Matching clients on all pages"),
     nodes=record(
         asked=unsigned("Peers queried"),
@@ -204,7 +233,7 @@ CLIENTS = response(
         too_many_clients=boolean("Whether the list is truncated"),
     ),
 )
-RELEASED = response(released=ipv4(), mac=MAC)
+RELEASED = either(response(released=ipv4(), mac=MAC), response(released=_LEASED6, **_CLIENT6))
 PAST_LEASE = record(
     "Past",
     address=ipv4(),
@@ -220,6 +249,7 @@ PAST_LEASE = record(
 LEASE_HISTORY = response(
     kept_s=unsigned("Retention time on this node"),
     history=array(PAST_LEASE),
+    history6=array(_changed("Past6", PAST_LEASE, (), **_BINDING6)),
     silent=array(string(), "Peers that did not reply"),
 )
 DECISION = record(
@@ -240,6 +270,11 @@ EXPLANATION = response(
     lease=nullable(LEASE),
     clients=array(LEASE, "Matching leases on all nodes"),
     block=nullable(BLOCK),
+    clients6=array(LEASE6, "Matching DHCPv6 leases on all nodes"),
+)
+EXPLANATION = with_optional(
+    EXPLANATION,
+    decisions6=array(_changed("Decision6", DECISION, (), **_CLIENT6, iaid=unsigned(), address=nullable(_LEASED6))),
 )
 
 PEER = record(
@@ -359,7 +394,14 @@ SUBNET = record(
     interfaces=array(string()),
     servers=array(string(), "Nodes that serve the subnet"),
 )
-SUBNETS = response(subnets=array(SUBNET))
+SUBNET6 = _changed(
+    "Subnet6",
+    SUBNET,
+    ("routers",),
+    dns_servers=array(string(format="ipv6")),
+    prefix_pools=array(record(prefix=string(), length=unsigned("Of the delegated prefixes"), **_USAGE["properties"])),
+)
+SUBNETS = response(subnets=array(SUBNET), subnets6=array(SUBNET6))
 SUBNET_SETTINGS = response(
     network=string(),
     **SUBNET_LISTS,
@@ -380,7 +422,8 @@ _SHARED_HOSTS = array(
     ),
     "Reservations shared by all nodes",
 )
-HELD = response(held=_HELD)
+_HELD6 = array(_LEASED6, "The same for DHCPv6")
+HELD = response(held=_HELD, held6=_HELD6)
 _BLOCKING_LEASE = record(address=ipv4(), mac=MAC, hostname=nullable(string()), expires_in_s=integer())
 SHARED_HOSTS = with_optional(
     record(**_DIFFERENCE["properties"], **_OUTCOME, shared=_SHARED_HOSTS), blocked_by=nullable(_BLOCKING_LEASE)
@@ -400,6 +443,7 @@ RESERVATIONS = response(
     left_out=unsigned(),
     shared=_SHARED_HOSTS,
     held=_HELD,
+    held6=_HELD6,
     denied=array(
         record(
             mac=MAC,

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from ...control_protocol.client_search import COLUMNS
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT
 from ...swarm import MAX_NAME_BYTES
 from ..api.arguments import MAX_NUMBER, MAX_SEARCH
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
 from . import responses, spreadsheets
 from .endpoint import Endpoint
 from .json_schema import boolean, csv_file, integer, ipv4, mapping, record, string, unsigned, with_optional
-from .queries import Queries
+from .queries import FAMILIES, Queries
 
 PREFIX = "/api/v1"
 EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
@@ -22,10 +23,11 @@ MAX_BLOCKS = 1 << 32
 _LIMIT = integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE)
 _SKIP = unsigned("Rows to skip", maximum=MAX_SKIPPED, default=0)
 _STATE = string("Only leases in this state", enum=list(LEASE_STATES))
-_ADDRESS = {"address": ipv4()}
+_ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
+_FAMILY = string("IPv4 leases, DHCPv6 leases, or both", enum=list(FAMILIES), default="4")
 _MAC = {"mac": responses.MAC}
 _CODE = {"code": responses.OPTION_CODE}
-_SUBJECT = {"subject": string("IPv4 address, MAC address or host name", minLength=1)}
+_SUBJECT = {"subject": string("IP address, delegated prefix, MAC address, DUID or host name", minLength=1)}
 _NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
 _DRY_RUN = boolean("Only validate, and report the changes")
 _LEASE_TIME = {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'}
@@ -50,25 +52,30 @@ ENDPOINTS = (
     Endpoint(
         "GET", "/clients", Queries.clients, "List the clients of all nodes", responses.CLIENTS,
         {
-            "search": string("Part of an address, host name, vendor or node name", maxLength=MAX_SEARCH, default=""),
+            "search": string("Part of an address, DUID, name, vendor or node name", maxLength=MAX_SUBJECT, default=""),
+            "family": _FAMILY,
             "state": _STATE,
             "ended": boolean("Only leases that have ended (true), or only the others (false)"),
             "quick": boolean("Answer from what this node knows already; total then is a lower bound", default=False),
-            "subnet": string("Only addresses in this network, such as 10.0.5.0/24", maxLength=MAX_SEARCH),
+            "subnet": string("Only leases in this IPv4 or IPv6 network, whatever the family", maxLength=MAX_SEARCH),
             "sort": string("Sort column", enum=list(COLUMNS), default="address"),
             "descending": boolean("Reverse the order", default=False),
             "skip": _SKIP,
             "limit": _LIMIT,
         },
     ),
-    Endpoint("GET", "/clients.csv", spreadsheets.export_clients, "Export the clients of all nodes", csv_file()),
+    Endpoint(
+        "GET", "/clients.csv", spreadsheets.export_clients, "Export the clients of all nodes", csv_file(),
+        {"family": _FAMILY},
+    ),
     Endpoint(
         "GET", "/leases", Queries.leases, "List this node's leases, by address", responses.LEASES,
         {
-            "search": string("Part of an address, MAC address or host name", maxLength=MAX_SEARCH),
+            "search": string("Part of an address, MAC address, DUID or host name", maxLength=MAX_SUBJECT),
+            "family": string("IPv4 leases, or DHCPv6 leases, which come in no order", enum=["4", "6"], default="4"),
             "state": _STATE,
             "copies": boolean("List the replicas of peers' leases instead", default=False),
-            "after": ipv4("First address"),
+            "after": string('First IPv4 address, or the "next" of the previous page', maxLength=MAX_SEARCH),
             "limit": _LIMIT,
         },
     ),
@@ -78,6 +85,7 @@ ENDPOINTS = (
             **_ADDRESS,
             "mac": string("Only if this MAC address holds the lease", maxLength=MAX_SEARCH),
             "client_id": string("Only if this client identifier holds the lease; empty for none", maxLength=510),
+            "duid": string("Only if this DUID holds the DHCPv6 lease", maxLength=MAX_SUBJECT),
         },
         errors=(409,),
     ),

@@ -37,10 +37,10 @@ async def export_hosts(queries: Queries) -> Response:
     return _csv(file, f"{left_out} host(s) that are denied or have no MAC address" if left_out else "")
 
 
-async def export_clients(queries: Queries) -> Response:
+async def export_clients(queries: Queries, *, family: str) -> Response:
     """Return the leases of all nodes."""
-    found, file = await queries.all_clients(), io.StringIO()
-    write_leases(file, found["clients"])
+    found, file = await queries.all_clients(family), io.StringIO()
+    write_leases(file, found["clients"], ipv6=family != "4")
     nodes = found["nodes"]
     is_incomplete = nodes["missing"] or nodes["waiting"] or nodes["too_many_clients"]
     return _csv(file, "clients of nodes that did not report all of theirs" if is_incomplete else "")

@@ -188,6 +188,10 @@ EVENTS: tuple[LogEvent, ...] = (
         blocks="block indices",
     ),
     _event(
+        "dhcp6-blocks-changed", (_I, _W), "An event about address blocks, for those of IPv6 addresses or prefixes.",
+        change="that event's name, such as `blocks-claimed`; its other fields follow", count="number of blocks",
+    ),
+    _event(
         "blocks-given-up", _I, "This node returned unused address blocks to the shared pool.", blocks="block indices",
     ),
     _event(

@@ -86,9 +86,9 @@ class RecentEvents:
             )
 
     def count_since(self, name: str, at: float) -> int:
-        """How many log events of this name are in the ring buffer since a Unix time."""
+        """How many log events of this name are in the ring buffer since a Unix time, with those for IPv6 blocks."""
         with self._lock:
-            return sum(event.name == name and event.at >= at for event in self._events)
+            return sum(name in (x.name, x.fields.get("change")) and x.at >= at for x in self._events)
 
     def listen(self, listener: Callable[[], None]) -> None:
         """Call ``listener`` after every log event, in the thread that wrote it; it must return at once."""

@@ -12,6 +12,7 @@ from ...bindings.eligibility import SAME_GRANT_S
 from ...effects import SendDhcp
 from ...events import ClientLink
 from ...policy import INFINITE_LEASE_S
+from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
 from ..replies import ReplySender, timers_s
@@ -39,7 +40,9 @@ class LeaseQueryHandler(Component):
         if not query.giaddr or not any(query.giaddr in source for source in sources):
             context.count("dhcp.drop.leasequery-source")
             return
-        leases = [lease for lease in self._leases_of(query) if lease.state is LEASED and lease.expires_at > now]
+        leases = [
+            x for x in self._leases_of(query) if x.state is LEASED and x.expires_at > now and x.address < FIRST_SLOT
+        ]
         if leases:
             kind, reply = c.LEASEACTIVE, self._active(query, leases, link, now)
         else:  # echo only the query's keys

@@ -18,7 +18,7 @@ const MISSING = {
   endless: "did not finish its list",
 };
 
-let query = { search: "", subnet: "", ended: "false", sort: "address", descending: false };
+let query = { search: "", subnet: "", ended: "false", family: "all", sort: "address", descending: false };
 let wantedRows = PAGE;
 let previous = null; // fingerprints of the rows shown, to highlight changes
 let lastRequested = 0;
@@ -36,6 +36,7 @@ export async function showFirstClients() {
 }
 
 function renderRows(rows) {
+  byId("columns").classList.toggle("ipv6", rows.some((row) => row.duid));
   renderList("leases", rows.map((row) => ({ ...row, denied: isDenied(row.mac) })), clientRow);
 }
 
@@ -59,7 +60,7 @@ export async function refreshClients() {
   render(rows, page);
 }
 
-const fingerprint = (row) => [row.address, row.mac, row.state, row.node, row.reserved].join();
+const fingerprint = (row) => [row.address, row.mac, row.duid, row.state, row.node, row.reserved].join();
 
 function render(rows, { total, nodes }) {
   renderRows(rows);
@@ -93,10 +94,10 @@ function expiryCell({ state, expires_in_s: seconds }) {
 function clientRow(row) {
   const state = row.denied ? "denied" : row.state;
   return element("tr", { "data-state": state, class: previous && !previous.has(fingerprint(row)) && "fresh" },
-    element("td", {}, reserveButton(row), detailsButton(row.address)),
-    row.hostname ? clipped("td", row.hostname) : clipped("td", row.mac, "mono quiet"),
+    element("td", { class: row.duid && "ipv6" }, row.duid ? "" : reserveButton(row), detailsButton(row.address)),
+    row.hostname ? clipped("td", row.hostname) : clipped("td", row.mac ?? row.duid, "mono quiet"),
     clipped("td", row.maker, "widest"),
-    element("td", { class: "wide" }, detailsButton(row.mac)),
+    element("td", { class: "wide" }, detailsButton(row.mac ?? row.duid)),
     clipped("td", row.node),
     clipped("td", duration(row.there_s), "num widest"),
     clipped("td", duration(row.heard_ago_s), "num widest"),

@@ -19,18 +19,22 @@ export async function explain(subject) {
   if (request === latestRequest) render(explanation, subject);
 }
 
-function render({ because, decisions = [], clients = [], lease, mac }, subject) {
+function render({ because, decisions = [], decisions6 = [], clients = [], clients6 = [], lease, mac }, subject) {
+  const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   byId("why-list").replaceChildren(...because.map((line) => element("li", {}, plain(line))));
-  byId("past-list").replaceChildren(...decisions.toReversed().map(decisionLine));
-  byId("past").hidden = !decisions.length;
+  byId("past-list").replaceChildren(...recent.map(decisionLine));
+  byId("past").hidden = !recent.length;
   const active = [lease, ...clients].find((row) => row?.state === "leased");
-  const device = active ?? { mac };
+  const device = active ?? { mac: mac ?? clients6[0]?.mac };
   const actions = subject ? [button("History", () => showHistory(subject))] : [];
   if (device.mac) {
     actions.push(button(device.reserved ? "Edit reservation" : "Reserve", () => reserve(device)));
     actions.push(isDenied(device.mac) ? button("Allow", () => allow(device.mac)) : button("Deny", () => deny(device.mac)));
   }
   if (active) actions.push(button("Release", () => release(active)));
+  for (const row of clients6.filter(({ state }) => state === "leased")) {
+    actions.push(button(`Release ${row.address}`, () => release(row)));
+  }
   byId("client-actions").replaceChildren(...actions);
 }
 
@@ -39,16 +43,16 @@ function decisionLine(row) {
   const address = row.address ? ` for ${row.address}` : "";
   return element("li", {},
     element("span", { class: "quiet" }, `${duration(row.ago_s)} ago `),
-    element("span", { class: "mono" }, plain(row.mac)),
+    element("span", { class: "mono" }, plain(row.mac ?? row.duid)),
     ` ${row.message}${address} ${row.outcome}${repeats}${row.why ? `: ${row.why}` : ""}`);
 }
 
 function release(lease) {
   // Naming the holder protects another client that got the address while the dialog was open.
-  const holder = new URLSearchParams({ mac: lease.mac, client_id: lease.client_id ?? "" });
+  const holder = new URLSearchParams(lease.duid ? { duid: lease.duid } : { mac: lease.mac, client_id: lease.client_id ?? "" });
   openForm({
     title: `Release ${lease.address}`,
-    help: `${plain(lease.hostname || lease.mac)} is not notified, and may use the address until it next renews.`,
+    help: `${plain(lease.hostname || lease.mac || lease.duid)} is not notified, and may use the address until it next renews.`,
     action: "Release",
     isDestructive: true,
     done: `${lease.address} released.`,

@@ -25,7 +25,8 @@ async function search() {
   render([], "Loading…");
   try {
     const answer = await get(`past/${subject}${query}`, SLOW_TIMEOUT_MS);
-    if (request === latestRequest) render(answer.history, note(answer));
+    const history = [...answer.history, ...answer.history6].toSorted((a, b) => b.began_at - a.began_at);
+    if (request === latestRequest) render(history, note({ ...answer, history }));
   } catch (error) {
     if (request === latestRequest) render([], plain(error.message));
   }
@@ -50,7 +51,7 @@ function historyRow(row) {
   const port = [row.remote_id, row.circuit_id].filter(Boolean).join(" ");
   const place = [row.node && `node ${row.node}`, port && `port ${port}`].filter(Boolean).join(", ");
   return element("li", {},
-    clipped("p", [row.address, row.mac, row.hostname].filter(Boolean).join(" · ")),
+    clipped("p", [row.address, row.mac, row.hostname, row.duid].filter(Boolean).join(" · ")),
     element("p", { class: "quiet" }, plain([`${dateAndTime(row.began_at)}, ${end}`, place].filter(Boolean).join(" · "))));
 }
 

@@ -14,7 +14,9 @@ const isUnreached = (peer) => peer.state === "up" && peer.phase === "unconfirmed
 function assess(status) {
   if (!status) return ["unknown", "Unknown", "This node is not responding."];
   if (!status.redundancy) return ["unknown", "Unknown", "This node does not report its replication state."];
-  const { leases, unreplicated, peers } = status.redundancy;
+  const { peers, ...counts } = status.redundancy;
+  const leases = counts.leases + (counts.leases6 ?? 0);
+  const unreplicated = counts.unreplicated + (counts.unreplicated6 ?? 0);
   if (status.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
   if (!peers.length && !leases && status.peers.ddhcp) return ["unknown", "Idle", "No leases to replicate yet."];
   if (!peers.length) return ["warning", "Not redundant", "No peer shares leases with this node."];

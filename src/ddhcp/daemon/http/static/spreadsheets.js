@@ -3,6 +3,7 @@
 import { read, SLOW_TIMEOUT_MS } from "./api.js";
 import { openForm, showNotice } from "./change.js";
 import { byId, element } from "./dom.js";
+import { hasIpv6 } from "./subnets.js";
 
 const MAX_FILE_BYTES = 4 << 20; // the daemon closes the connection on a larger body, which hides its answer
 
@@ -25,7 +26,7 @@ function importRequest({ file }, isPreview) {
   return { method: "POST", path: `hosts.csv?${new URLSearchParams({ source: file.name, dry_run: isPreview })}`, body: file };
 }
 
-byId("export-clients").addEventListener("click", () => download("clients.csv", "clients.csv"));
+byId("export-clients").addEventListener("click", () => download(`clients.csv${hasIpv6() ? "?family=all" : ""}`, "clients.csv"));
 byId("export-reservations").addEventListener("click", () => download("hosts.csv", "reservations.csv"));
 byId("import-reservations").addEventListener("click", () => openForm({
   title: "Import reservations",

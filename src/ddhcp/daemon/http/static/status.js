@@ -57,15 +57,18 @@ function renderProblems(problems) {
   else renderList("problems", problems, problemLine);
 }
 
-function renderCards({ pool, blocks, leases, peers, registry, statistics, instance }) {
-  setText("card-leases", count(leases.leased));
-  setText("sub-leases", `${count(leases.free)} spare${leases.waiting ? `, ${count(leases.waiting)} waiting` : ""}`);
+function renderCards({ pool, blocks, leases, ipv6, peers, registry, statistics, instance }) {
+  const [leased, free, waiting] = ["leased", "free", "waiting"].map((name) => leases[name] + (ipv6?.leases[name] ?? 0));
+  setText("card-leases", count(leased));
+  const parts = [ipv6 && `${count(ipv6.leases.leased)} IPv6`, `${count(free)} spare`, waiting && `${count(waiting)} waiting`];
+  setText("sub-leases", parts.filter(Boolean).join(", "));
   setText("card-blocks", count(blocks.ours));
   setText("sub-blocks", `${count(pool.blocks - blocks.free)} of ${count(pool.blocks)} claimed, size ${pool.block_size}`);
   setText("card-peers", count(peers.known));
   const others = registry ? `etcd ${registry.is_away ? "unreachable" : "up"}` : `${count(peers.classic)} classic`;
   setText("sub-peers", `${count(peers.ddhcp)} ddhcp, ${others}`);
-  const reading = { instance, seconds: performance.now() / 1000, requests: statistics["dhcp.recv_pkg"] ?? 0 };
+  const requests = (statistics["dhcp.recv_pkg"] ?? 0) + (statistics["dhcp6.recv_pkg"] ?? 0);
+  const reading = { instance, seconds: performance.now() / 1000, requests };
   if (previous?.instance === instance) {
     const rate = (reading.requests - previous.requests) / (reading.seconds - previous.seconds);
     setText("card-rate", round(Math.max(0, rate)));
@@ -76,13 +79,14 @@ function renderCards({ pool, blocks, leases, peers, registry, statistics, instan
 
 export async function refreshCharts() {
   const { samples, every_s: interval } = await get("history");
-  const series = (name) => samples.map((sample) => [sample.time, sample[name]]);
+  const total = (sample, name) => sample[name] + (sample[`${name}6`] ?? 0);
+  const series = (name) => samples.map((sample) => [sample.time, total(sample, name)]);
   sparkline(byId("spark-leases"), series("leased"), "Leases");
   sparkline(byId("spark-blocks"), series("ours"), "Blocks");
   sparkline(byId("spark-peers"), series("peers"), "Peers");
   const rates = samples.slice(1).map((sample, i) => {
     const seconds = sample.time - samples[i].time;
-    const requests = sample.requests - samples[i].requests;
+    const requests = total(sample, "requests") - total(samples[i], "requests");
     return [sample.time, requests < 0 || seconds > 3 * interval ? null : requests / seconds];
   });
   sparkline(byId("spark-rate"), rates, "Requests per second");

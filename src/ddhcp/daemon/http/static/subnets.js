@@ -20,16 +20,25 @@ const splitList = (text) => text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/).
 const toSetting = ([name, text]) => [name, name === "lease_time" ? text : splitList(text)];
 
 export async function refreshSubnets() {
-  const { subnets } = await get("subnets", SLOW_TIMEOUT_MS);
-  networks = subnets.map((subnet) => subnet.network);
+  const { subnets, subnets6 } = await get("subnets", SLOW_TIMEOUT_MS);
+  networks = [...subnets, ...subnets6].map((subnet) => subnet.network);
+  const rows = [...subnets, ...subnets6.flatMap(withPrefixPools)];
   // The list scrolls, so nearly full subnets go first.
   const urgency = (subnet) => Math.max(WARNING_PERCENT - 1, percentUsed(subnet));
-  renderList("subnets", subnets.toSorted((a, b) => urgency(b) - urgency(a)), subnetRow);
-  setNote("subnets-empty", subnets.length ? "" : "This node serves no subnet.");
-  const options = subnets.map((subnet) => [label(subnet), subnet.network]);
-  renderOptions("subnet-filter", [["All subnets", ""], ...options]);
-  renderOptions("map-network", options);
+  renderList("subnets", rows.toSorted((a, b) => urgency(b) - urgency(a)), subnetRow);
+  setNote("subnets-empty", rows.length ? "" : "This node serves no subnet.");
+  const option = (subnet) => [label(subnet), subnet.network];
+  renderOptions("subnet-filter", [["All subnets", ""], ...rows.map(option)]);
+  renderOptions("map-network", subnets.map(option));
 }
+
+export const hasIpv6 = () => networks.some((network) => network.includes(":"));
+
+// A prefix pool is shown like a subnet, below the one in which it is delegated.
+const withPrefixPools = (subnet) => [subnet, ...subnet.prefix_pools.map((pool) => ({
+  ...pool, network: pool.prefix, name: `in /${pool.length}`, ranges: [`delegated in ${subnet.network}`],
+  lease_time_s: subnet.lease_time_s,
+}))];
 
 function meter(subnet) {
   const percent = percentUsed(subnet);
@@ -52,7 +61,7 @@ function subnetRow(subnet) {
   return element("li", {},
     element("div", {}, clipped("p", label(subnet)), clipped("p", details, "quiet wide")),
     element("div", {}, meter(subnet), usage),
-    button("Edit", () => edit(subnet).catch((error) => showNotice(error.message, true)), {
+    subnet.network.includes(":") ? "" : button("Edit", () => edit(subnet).catch((error) => showNotice(error.message, true)), {
       "aria-label": `Edit subnet ${subnet.network}`,
     }));
 }

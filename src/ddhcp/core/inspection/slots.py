@@ -1,0 +1,131 @@
+"""Read-only queries that translate between slots and the IPv6 addresses and prefixes that they stand for."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...primitives.identifiers import BlockIndex, ScopeNumber
+from ..ipv6.binding import Binding6, read_binding
+from ..ipv6.holder import around
+from ..ipv6.prefix import Prefix
+from ..ipv6.slots import slot_of
+from ..pool import FIRST_SLOT, Pool
+from ..records import StoredLease
+from ..state.blocks import BlockState
+from ..state.component import Component
+from ..state.lease import DECLINED
+from ..views import SlotTotals
+from ..wiring import Components
+
+_LONGEST_HARDWARE_ADDRESS: Final = 8  # EUI-64; the digest of an IA fills all 16 bytes
+_IA_PD: Final = bytes((25,))
+
+
+class SlotInspection(Component):
+    """Separates the two families, which share the block and lease tables."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._components = components
+        self._holds = components.own_blocks.holds
+        self._whole_pool: Pool | None = None
+        self._ipv4_pool = self._context.pool
+
+    @property
+    def ipv4_pool(self) -> Pool:
+        """The pool in use, without its slots."""
+        pool = self._context.pool
+        if pool is not self._whole_pool:
+            more = tuple(span for span in pool.more if span[0] < FIRST_SLOT)
+            self._whole_pool = pool
+            self._ipv4_pool = pool if more == pool.more else Pool(pool.prefix, pool.prefix_len, pool.block_size, more)
+        return self._ipv4_pool
+
+    def is_slot_block(self, index: BlockIndex) -> bool:
+        """Return whether a block consists of slots."""
+        return self._context.pool.first_address(index) >= FIRST_SLOT
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether this node has or had IPv6 subnets, or a peer has claimed slots."""
+        pool, table = self._context.pool, self._table
+        if self.ipv4_pool is not pool:
+            return True
+        has_other_blocks = len(table.known) + len(table.free) > pool.block_count
+        return has_other_blocks and any(self.is_slot_block(index) for index in table.known)
+
+    def totals(self) -> SlotTotals:
+        """Count the blocks and leases of IPv6. Takes time for each known block, if there are any."""
+        found, leases, pool = SlotTotals([0] * len(BlockState)), self._leases, self._context.pool
+        if not self.is_in_use:
+            return found
+        found.blocks[BlockState.FREE] = pool.block_count - self.ipv4_pool.block_count
+        for index, block in self._table.known.items():
+            if self.is_slot_block(index):
+                found.blocks[block.state] += 1
+                found.blocks[BlockState.FREE] -= pool.has_block(index)
+                found.held += index in self._holds
+        for index in (*leases.own_indices, *leases.replica_indices):
+            if self.is_slot_block(index):
+                self._count_leases(index, found)
+        for number in range(leases.plan.ipv4_scopes, leases.plan.scope_count):
+            found.free += leases.free_in_scope(ScopeNumber(number))
+            found.waiting += self._demand.in_scope(ScopeNumber(number))
+        return found
+
+    def _count_leases(self, index: BlockIndex, into: SlotTotals) -> None:
+        leases = self._leases
+        (offered, leased), bindings = leases.usage(index), leases.in_block(index)
+        into.offered += offered
+        into.bindings += len(bindings)
+        if leases.is_own(index):
+            into.leased += leased
+        else:
+            into.replicated += leased
+        if leases.declined_count:
+            into.declined += sum(lease.state is DECLINED for lease in bindings)
+
+    def binding(self, lease: StoredLease) -> Binding6:
+        """Return the binding in the record of a slot. Its address is 0 if neither record nor configuration has it."""
+        found = read_binding(lease.identity, lease.relay_info)
+        if not found.address and (leased := self.prefix_at(lease.address)) is not None:
+            found.address, found.length = leased.first, leased.length
+        return found
+
+    def client(self, chaddr: bytes) -> Binding6 | None:
+        """Return the DHCPv6 client behind a chaddr of the decision log, empty if it is forgotten; None for DHCPv4."""
+        dhcp6 = self._components.dhcp6
+        if dhcp6 is None or not any(chaddr[_LONGEST_HARDWARE_ADDRESS:]):
+            return None
+        identity, location = dhcp6.associations.recent.get(chaddr, (b"", b""))
+        found = read_binding(identity, location)
+        found.length = 0 if identity[1:2] == _IA_PD else found.length
+        return found
+
+    def clients(self) -> list[tuple[bytes, Binding6]]:
+        """Return the IAs that were seen recently, by chaddr. They have no address, and a prefix has length 0."""
+        dhcp6 = self._components.dhcp6
+        recent = [] if dhcp6 is None else list(dhcp6.associations.recent)
+        return [(chaddr, client) for chaddr in recent if (client := self.client(chaddr)) is not None]
+
+    def prefix_at(self, slot: int) -> Prefix | None:
+        """Return the address or prefix that a slot stands for, by the configuration or else by its lease."""
+        if slot < FIRST_SLOT:
+            return None
+        plan, lease = self._leases.plan.slots, self._leases.at(slot)
+        run = plan.run_at(slot) if plan is not None else None
+        if run is not None:
+            return Prefix(run.address_at(slot), run.length)
+        found = read_binding(lease.identity, lease.relay_info) if lease is not None else None
+        return around(found.address, found.length) if found is not None and found.address else None
+
+    def find(self, wanted: Prefix) -> tuple[int, Prefix] | None:
+        """Return the slot and the address or prefix that is, or contains, ``wanted``; None if there is none."""
+        for length in range(wanted.length, 0, -1):
+            candidate = around(wanted.first, length)
+            slot = slot_of(candidate.first, length)
+            lease = self._leases.at(slot)
+            bound = read_binding(lease.identity, lease.relay_info) if lease is not None else None
+            if (bound is not None and bound.text == str(candidate)) or self.prefix_at(slot) == candidate:
+                return slot, candidate
+        return None

@@ -1,0 +1,102 @@
+"""Read-only queries about a node's IPv6 subnets and prefix pools."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import Final
+
+from ...primitives.identifiers import NodeIdentity, ScopeNumber
+from ..ipv6.prefix import BITS, Prefix
+from ..policy import Subnet6
+from ..state.component import Component
+from ..wiring import Components
+
+_OPT_DNS_SERVERS: Final = 23  # RFC 3646 3
+_ADDRESS_SIZE: Final = 16
+
+
+@dataclass(slots=True)
+class PoolUsage:
+    """The dynamic addresses of a subnet (``length`` 128) or the prefixes of a pool, in the whole swarm.
+
+    ``free_here``: those that this node can lease without a peer and without claiming a block.
+    """
+
+    network: Prefix
+    length: int
+    size: int
+    used: int
+    free: int
+    free_here: int
+    is_served: bool
+
+
+@dataclass(slots=True)
+class Subnet6View:
+    """An IPv6 subnet with its effective settings. ``servers``: the nodes that serve it."""
+
+    subnet: Subnet6
+    addresses: PoolUsage
+    prefix_pools: list[PoolUsage]
+    reservations: int
+    lease_time_s: int
+    dns_servers: list[int]
+    interfaces: list[str]
+    servers: list[NodeIdentity]
+
+
+class Subnet6Inspection(Component):
+    """Read-only queries about IPv6 subnets, at most linear in the size of the configuration."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._components = components
+
+    def usage(self, now: float) -> list[list[PoolUsage]]:
+        """Return, for each subnet of the policy, the use of its addresses and then of each prefix pool."""
+        plan, dhcp6 = self._leases.plan, self._components.dhcp6
+        if plan.slots is None or dhcp6 is None:
+            return []
+        served, found = dhcp6.links.served(), []
+        for subnet, numbers in zip(plan.slots.subnets, plan.slots.pools_of, strict=True):
+            scopes = [ScopeNumber(plan.ipv4_scopes + number) for number in numbers]
+            first = len(scopes) - len(subnet.prefix_pools)  # the address pools come first
+            pools = sorted(subnet.prefix_pools, key=lambda x: not x.only)  # as the plan numbers them
+            parts = [(subnet.network, BITS, scopes[:first])]
+            parts += [(pool.prefix, pool.length, [scope]) for pool, scope in zip(pools, scopes[first:], strict=True)]
+            found.append([self._count(prefix, length, of, scopes[0] in served, now) for prefix, length, of in parts])
+        return found
+
+    def _count(self, prefix: Prefix, length: int, scopes: list[ScopeNumber], is_served: bool, now: float) -> PoolUsage:
+        counts = [self._components.usage.count(scope, now) for scope in scopes]
+        size, used, free = sum(x[0] for x in counts), sum(x[1] for x in counts), sum(x[2] for x in counts)
+        return PoolUsage(prefix, length, size, used, free, sum(map(self._leases.free_in_scope, scopes)), is_served)
+
+    def views(self, now: float) -> list[Subnet6View]:
+        """Describe each subnet, in the order of their addresses."""
+        context, plan, dhcp6 = self._context, self._leases.plan, self._components.dhcp6
+        slots, everyone = plan.slots, context.config.policy.everyone
+        if slots is None or dhcp6 is None:
+            return []
+        reserved = Counter([slots.pools[slots.pool_at(slot)].subnet for slot in slots.reserved])
+        found = []
+        for number, usage in enumerate(self.usage(now)):
+            subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
+            spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
+            peers = [x.address for x in self._peers if spans and x.serves(spans[0][0]) and not x.has_left]
+            dns = subnet.profile.options6.get(_OPT_DNS_SERVERS, everyone.options6.get(_OPT_DNS_SERVERS, b""))
+            view = Subnet6View(
+                subnet, usage[0], sorted(usage[1:], key=lambda x: x.network.first), reserved[number],
+                subnet.profile.lease_time_s or everyone.lease_time_s or context.lease_time_s,
+                [int.from_bytes(dns[at : at + _ADDRESS_SIZE], "big") for at in range(0, len(dns), _ADDRESS_SIZE)],
+                [name for name in dhcp6.links.links if number in dhcp6.links.subnets_on(name)],
+                [context.address, *peers] if usage[0].is_served else peers,
+            )  # fmt: skip
+            found.append(view)
+        return sorted(found, key=lambda view: view.subnet.network.first)
+
+    def interfaces(self) -> list[str]:
+        """Return the client interfaces on which DHCPv6 is served."""
+        dhcp6 = self._components.dhcp6
+        return [] if dhcp6 is None else list(dhcp6.links.links)

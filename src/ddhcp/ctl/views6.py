@@ -1,0 +1,62 @@
+"""Renders DHCPv6 leases, history and status. An address takes half of 80 columns, so the tables have few others."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from .formatting import RenderableType, Text, console, count, date_and_time, duration, safe, table, text
+
+Object = dict[str, Any]
+
+COLUMNS = (("address or prefix", 39), ("client", 17), ("node", 10), ("expires", 8))
+_WIDE = 150  # terminal width from which MAC addresses and DUIDs are shown
+_DUID_END = 14  # characters; the end differs most between clients
+
+
+def leases(rows: Sequence[Object]) -> RenderableType:
+    """Render DHCPv6 leases as a table."""
+    more = {"mac": "MAC address", "duid": "DUID"} if console().width >= _WIDE else {}
+    result = table(*(name for name, _ in COLUMNS), *more.values(), right=("expires",))
+    for row in rows:
+        cells = (*lease_cells(row), *(safe(row[key]) for key in more))
+        result.add_row(*cells, style="" if row["state"] == "leased" else "dim")
+    return result
+
+
+def lease_cells(row: Object) -> tuple[str, ...]:
+    """Format a lease's table cells. A client without a name appears as its MAC address, or the end of its DUID."""
+    client = row["hostname"] or row["mac"] or f"..{row['duid'][-_DUID_END:]}"
+    node = row["node"] or row["lessor_name"] or row["lessor"]
+    left = duration(row["expires_in_s"]) if row["state"] == "leased" else row["state"]
+    return tuple(map(safe, (row["address"], client, node, left)))
+
+
+def history(rows: Sequence[Object]) -> RenderableType:
+    """Render the history of DHCPv6 leases, with the client below each address."""
+    result = table("address or prefix, and client", "served by", "from, to")
+    for row in rows:
+        names = " ".join(filter(None, (row["mac"], row["hostname"])))
+        port = [f"{label} {row[key]}" for label, key in (("port", "circuit_id"), ("of", "remote_id")) if row[key]]
+        end = "now" if row["ended_at"] is None else date_and_time(row["ended_at"])
+        client = [f"  {each}" for each in (names, f"DUID {row['duid'].replace(':', '')}") if each]
+        cells = ((row["address"], *client), (row["node"], *port), (date_and_time(row["began_at"]), end))
+        result.add_row(*(Text("\n".join(map(safe, lines))) for lines in cells))
+    return result
+
+
+def status(found: Object) -> list[tuple[str, RenderableType]]:
+    """Return the status rows on DHCPv6."""
+    leases, subnets = found["leases"], "1 subnet" if found["subnets"] == 1 else f"{count(found['subnets'])} subnets"
+    routes = f", {count(found['routes'])} routes to prefixes" if found["routes"] else ""
+    lines = [
+        f"{subnets}, clients {', '.join(found['interfaces']) or 'none'}{routes}",
+        *(
+            f"{count(usage['size'])} {name}: {count(usage['used'])} used, {count(usage['free'])} free in all"
+            for name in ("addresses", "prefixes")
+            if (usage := found[name])["size"]
+        ),
+        f"{count(leases['leased'])} leased, {count(leases['offered'])} offered on this node, "
+        f"{count(leases['waiting'])} waiting",
+    ]
+    return [("" if number else "DHCPv6", text(line)) for number, line in enumerate(lines)]

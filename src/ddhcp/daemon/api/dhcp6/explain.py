@@ -1,0 +1,171 @@
+"""Explain the state of an IPv6 address, a delegated prefix or a DHCPv6 client, for ``ddhcpctl explain``.
+
+Finding all leases of a client takes a scan, which the caller does page by page. Here a client is known by its recent
+messages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
+
+from ....core import Node
+from ....core.authority.states import NORMAL, NOT_STORED
+from ....core.ipv6.binding import Binding6
+from ....core.ipv6.holder import MAC_SIZE
+from ....core.ipv6.prefix import BITS, Prefix
+from ....core.policy import Reservation
+from ....core.state.blocks import BlockState
+from ....core.state.decision_log import Decision
+from ..arguments import Answer, RequestError
+from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
+from ..health import listed
+from ..rows import mac_text, node_text
+
+Row = dict[str, Any]
+
+_NOTHING_OF_IPV4: Final[Answer] = {"lease": None, "block": None, "decisions": []}
+_MESSAGES: Final = {"DISCOVER": "SOLICIT"}  # the decision log has the terms of DHCPv4
+_OUTCOMES: Final = OUTCOMES | {
+    "offered": "answered with an Advertise",
+    "granted": "granted",
+    "refused": "refused",
+    "waiting": "not served",
+}
+_REASONS: Final = {
+    "no-free-address": "this node had no free address or prefix",
+    "no-subnet": "no IPv6 subnet matches the client's interface or relay, or the relay is not listed",
+    "too-many-identities": "the client has reached the limit on addresses or prefixes",
+    "discover-rate": "the Solicit rate limit was exceeded",
+    "confirm-without-address": "its Confirm names no address",
+}
+
+
+class Explainer:
+    """Describes DHCPv6 leases and clients. ``clock`` is the node's."""
+
+    def __init__(self, node: Node, clock: Callable[[], float]) -> None:
+        self._node = node
+        self._slots = node.inspect.slots
+        self._clock = clock
+
+    def address(self, wanted: Prefix) -> Answer:
+        """Describe an address or prefix, or the delegated prefix that contains it."""
+        node, now, found = self._node, self._clock(), self._slots.find(wanted)
+        if found is None:
+            return _NOTHING_OF_IPV4 | {"address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
+        slot, leased = found
+        because = [] if leased == wanted else [f"{wanted} is part of the prefix {leased}."]
+        hosts = [host for host in node.reservations() if leased in _reserved(host)]
+        because += [f"{_origin(host)} reserves it for host {host.name}: no other client gets it." for host in hosts]
+        if slot in node.held():
+            because.append("An operator has excluded it from leasing (ddhcpctl reserve).")
+        elif node.inspect.is_reserved(slot):
+            because.append("It is this server's address, or overlaps a prefix of another length: it is not leased.")
+        lease = node.inspect.record(slot)
+        holder = self._slots.binding(lease) if lease is not None else None
+        if holder is None or holder.text != str(leased):  # two addresses may share a slot
+            lease = holder = None
+        if lease is not None and holder is not None:
+            because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
+        because += self._management(slot, now, is_bound=lease is not None)
+        decisions = [
+            self._row(client, decision, now)
+            for chaddr, decision in decisions_for_address(node, slot, lease)
+            if (client := holder if lease is not None and chaddr == lease.chaddr else self._slots.client(chaddr))
+        ]
+        return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": decisions, "because": because}
+
+    def _outside(self, wanted: Prefix) -> str:
+        for subnet in self._node.config.policy.subnets6:
+            if wanted.length == BITS and wanted.first in subnet.network:
+                return (
+                    f"{wanted} is in subnet {subnet.network}, but not among its dynamic or reserved addresses: it is "
+                    "static or self-assigned (SLAAC), and a client that asks for it gets another."
+                )
+            for pool in subnet.prefix_pools:
+                if pool.prefix.overlaps(wanted):
+                    return f"{wanted} is not one of the /{pool.length} prefixes that are delegated from {pool.prefix}."
+        return f"{wanted} is no address or delegated prefix of this node's IPv6 subnets; see `ddhcpctl subnets`."
+
+    def _management(self, slot: int, now: float, *, is_bound: bool) -> list[str]:
+        """Say which node answers for a slot."""
+        block = self._node.inspect.block_at(slot, now)
+        if block is not None and block.state == BlockState.CLAIMED:
+            found = [f"It is managed by {node_text(block.owner_name, block.owner_address)} and its replicas."]
+        elif block is not None and block.state == BlockState.OURS:
+            found = ["This node and its replicas manage it." if is_bound else "It has no lease, and is this node's."]
+        else:
+            found = [] if is_bound else ["It has no lease. A node claims it when it needs more."]
+        if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
+            found.append(f"For it, this node is {block.service}: {block.meaning}.")
+        return found
+
+    def client(self, duid: bytes) -> Answer:
+        """Describe the client with a DUID."""
+        clients = [each for each in self._slots.clients() if each[1].duid == duid]
+        macs = {client.mac for _, client in clients}
+        hosts = [x for x in self._node.reservations() if duid in x.duids or not macs.isdisjoint(x.hardware_addresses)]
+        return _NOTHING_OF_IPV4 | {"duid": duid.hex(":")} | self._describe(clients, hosts)
+
+    def with_device(self, explained: Row, chaddr: bytes) -> Answer:
+        """Add what DHCPv6 knows of a MAC address to its explanation for IPv4."""
+        mac = chaddr[:MAC_SIZE]
+        clients = [each for each in self._slots.clients() if each[1].mac == mac]
+        found = self._describe(clients, [host for host in self._node.reservations() if mac in host.hardware_addresses])
+        if clients and not explained["decisions"] and explained["lease"] is None:  # it speaks only DHCPv6
+            found["because"] += [each for each in explained["because"] if each not in explained["if_nowhere"]]
+            return explained | found | {"if_nowhere": []}
+        return explained | found | {"because": explained["because"] + found["because"]}
+
+    def called(self, name: str) -> Answer | None:
+        """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""
+        wanted = name.strip().lower()
+        for host in self._node.reservations():
+            if host.name.lower() == wanted and host.address is None and (host.duids or _reserved(host)):
+                return self.client(host.duids[0]) if host.duids else self.address(_reserved(host)[0])
+        unserved = map(self._slots.client, self._node.decisions.called(wanted.encode(errors="replace")))
+        duids = sorted({client.duid for client in unserved if client is not None and client.duid})
+        if len(duids) > 1:
+            names = listed([duid.hex(":") for duid in duids])
+            raise RequestError(f"{len(duids)} devices are called {name.strip()!r}: {names}; give the DUID of one")
+        return self.client(duids[0]) if duids else None
+
+    def _describe(self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]) -> Row:
+        now, because = self._clock(), []
+        rows: list[Row] = []
+        for chaddr, client in clients:
+            decisions = [self._row(client, each, now) for each in self._node.decisions.of(chaddr)]
+            if decisions:
+                kind = "IA_PD" if client.is_prefix else "IA_NA"
+                because.append(f"DHCPv6 {kind} {client.iaid}: {describe_decision(decisions[-1], _OUTCOMES)}")
+            rows += decisions
+        for host in hosts:
+            if reserved := _reserved(host):
+                because.append(f"{_origin(host)} reserves {' and '.join(map(str, reserved))} for it.")
+        silent = (
+            "No recent DHCPv6 message from this client: it is on another network, its packets do not arrive here, or "
+            "no router advertisement has the M flag."
+        )
+        if_nowhere = [] if clients else [silent]
+        rows.sort(key=lambda row: -row["ago_s"])
+        return {"decisions6": rows, "because": because + if_nowhere, "if_nowhere6": if_nowhere}
+
+    def _row(self, client: Binding6, decision: Decision, now: float) -> Row:
+        row, leased = decision_fields(decision, now), self._slots.prefix_at(decision.address)
+        return row | {
+            "duid": client.duid.hex(":"),
+            "iaid": client.iaid,
+            "mac": mac_text(client.mac) or None,
+            "message": _MESSAGES.get(decision.message, decision.message),
+            "why": _REASONS.get(decision.reason, row["why"]),
+            "address": None if leased is None else str(leased),
+        }
+
+
+def _reserved(host: Reservation) -> list[Prefix]:
+    return [each for each in (None if host.address6 is None else Prefix(host.address6), host.prefix6) if each]
+
+
+def _origin(host: Reservation) -> str:
+    return "This swarm" if host.is_shared else "The configuration"

@@ -1,0 +1,38 @@
+"""The IPv6 part of the ``subnets`` command."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....core import Node
+from ....core.inspection.subnets6 import PoolUsage
+from ....core.ipv6.prefix import address_text
+from ..subnets import node_name
+
+
+def subnet6_rows(node: Node, now: float) -> list[dict[str, object]]:
+    """Return one API row per IPv6 subnet, with its prefix pools."""
+    return [
+        {
+            "name": view.subnet.name,
+            "network": str(view.subnet.network),
+            "ranges": list(map(str, view.subnet.ranges)),
+            **usage_fields([view.addresses]),
+            "prefix_pools": [
+                {"prefix": str(pool.network), "length": pool.length, **usage_fields([pool])}
+                for pool in view.prefix_pools
+            ],
+            "reservations": view.reservations,
+            "lease_time_s": view.lease_time_s,
+            "dns_servers": list(map(address_text, view.dns_servers)),
+            "interfaces": view.interfaces,
+            "relays": list(map(str, view.subnet.relays)),
+            "servers": [node_name(node, address) for address in view.servers],
+        }
+        for view in node.subnets.ipv6.views(now)
+    ]
+
+
+def usage_fields(pools: Sequence[PoolUsage]) -> dict[str, int]:
+    """Add up the size and use of pools."""
+    return {name: sum(getattr(pool, name) for pool in pools) for name in ("size", "used", "free", "free_here")}

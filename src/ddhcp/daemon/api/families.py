@@ -1,0 +1,63 @@
+"""Read the arguments that concern either address family, and keep slots out of the answers."""
+
+from __future__ import annotations
+
+import re
+
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_prefix
+from ...core import Node, dotted
+from ...core.ipv6.prefix import Prefix
+from ...core.ipv6.slots import slot_of
+from ...core.pool import FIRST_SLOT
+from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, string_argument
+
+_CURSOR = re.compile("1?[0-9a-f]{1,7}")
+
+
+def asks_for_ipv6(arguments: Arguments) -> bool:
+    """Read the argument ``family``: 4, which is the default, or 6."""
+    family = str(arguments.get("family", 4))
+    if family not in ("4", "6"):
+        raise RequestError('"family" must be 4 or 6')
+    return family == "6"
+
+
+def cursor_argument(arguments: Arguments) -> int:
+    """Return the address or slot at which a lease list continues; 0 for its first page."""
+    if arguments.get("after") is None:
+        return 0
+    if not asks_for_ipv6(arguments):
+        return address_argument(arguments, "after")
+    text = string_argument(arguments, "after", MAX_SEARCH)
+    if not _CURSOR.fullmatch(text):
+        raise RequestError('"after" must be the "next" of the previous page')
+    return FIRST_SLOT + int(text, 16)
+
+
+def cursor_text(following: int | None) -> str | None:
+    """Format the ``next`` of a lease list. That of IPv6 is opaque, as those leases are not kept in address order."""
+    if following is None:
+        return None
+    return dotted(following) if following < FIRST_SLOT else f"{following - FIRST_SLOT:x}"
+
+
+def leasable_argument(node: Node, arguments: Arguments) -> tuple[int, str]:
+    """Return the argument ``address`` as the lease table knows it, an IPv4 address or a slot, and as text."""
+    given = prefix_argument(arguments, "address")
+    if given is None:
+        if ":" in string_argument(arguments, "address", MAX_SUBJECT):
+            raise RequestError('"address" must be an IP address such as 10.0.0.5 or 2001:db8::5, or an IPv6 prefix')
+        address = address_argument(arguments, "address")
+        if address >= FIRST_SLOT:
+            raise RequestError(f"{dotted(address)} is not in the pool {node.subnets.pool}")
+        return address, dotted(address)
+    slot, found = node.inspect.slots.find(given) or (slot_of(given.first, given.length), given)
+    if given not in (found, Prefix(found.first)):
+        raise RequestError(f"{given} is part of the delegated prefix {found}; give that")
+    return slot, str(found)
+
+
+def prefix_argument(arguments: Arguments, name: str) -> Prefix | None:
+    """Return the API argument ``name`` if it is an IPv6 address or prefix."""
+    found = read_prefix(string_argument(arguments, name, MAX_SUBJECT))
+    return None if found is None else Prefix(int(found.network_address), found.prefixlen)
