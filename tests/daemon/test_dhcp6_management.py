@@ -306,6 +306,9 @@ def test_a_full_pool_and_its_unserved_client_are_reported(make):
         f"No lease for 1 DHCPv6 client .*explain {late.duid.hex(':')}", problems["clients-unanswered"]["text"]
     )
     assert "no free address or prefix" in unwrapped(server.ctl("explain", "late"))
+    counted = {name for name, value in server.json("stats")["statistics"].items() if value}
+    assert {"dhcp6.no_address", "dhcp6.send_pkg"} <= counted
+    assert {name for name in counted if name.startswith("dhcp.")} <= {"dhcp.probes"}
 
 
 @pytest.mark.parametrize("is_granter_dead", [False, True])

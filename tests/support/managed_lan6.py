@@ -35,7 +35,7 @@ from support.shared_config import config_manager
 
 NAMES = ("attic", "cellar")
 _KEY = Key.derive(b"0123456789abcdef")
-_TOKEN = "a-token-that-nobody-guesses"
+TOKEN = "a-token-that-nobody-guesses"
 
 
 class Server:
@@ -113,7 +113,7 @@ class Server:
             queue = self._resources.enter_context(contextlib.closing(RequestQueue(self.api)))
             queue.submit = self._submit
             histograms = dict.fromkeys(("handling", "commit"), Histogram(COMMIT_BOUNDS_S))
-            access = Access(Watched(lambda: {_TOKEN: "admin"}))
+            access = Access(Watched(lambda: {TOKEN: "admin"}))
             self._http = HttpServer(parse_listen("127.0.0.1:0"), queue, self.log, histograms, names=(), access=access)
             self._http.start()
             self._resources.callback(self._http.close)
@@ -128,7 +128,7 @@ class Server:
     def http(self, path, method="GET", status=200):
         """Return the body of a response."""
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.serve_http(), timeout=60)) as connection:
-            connection.request(method, path, headers={"authorization": f"Bearer {_TOKEN}"})
+            connection.request(method, path, headers={"authorization": f"Bearer {TOKEN}"})
             response = connection.getresponse()
             body = response.read().decode()
         assert response.status == status, body

@@ -77,7 +77,7 @@ class ExpiryAgreement(Component):
         else:
             self._leases.end(lease, LeaseState.EXPIRED if lease.released_at is None else LeaseState.RELEASED, now)
         if replicas.peers:
-            self._context.count("dhcp.leases_reclaimed")
+            self._context.count_for(lease.address, "leases_reclaimed")
         # A resigned partner keeps only the addresses that were free when it stopped.
         allocator = self._peers.partners.get(self._leases.allocator(lease.address))
         is_passed = allocator is not None and allocator.has_resigned

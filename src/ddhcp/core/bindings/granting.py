@@ -88,7 +88,7 @@ class Granting(Component):
         self._context.cover_lease(lease_s)
         granted_s = self._authority.cover(address, lease_s, now)
         if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the block claim is expiring
-            self._context.count("dhcp.unpromised")
+            self._context.count_for(address, "unpromised")
             return 0
         if holder is not None and holder.chaddr != chaddr:  # another interface of the same host
             self._publisher.report_end(holder)

@@ -90,7 +90,7 @@ class Termination(Component):
             return
         client = lease_fields(lease, self._leases.plan)
         if not self._decline_rate.allows(lease.chaddr, now) or self._is_quarantine_full():
-            self._context.count("dhcp.drop.too-many-declines")
+            self._context.count_for(address, "drop.too-many-declines")
             self._context.log_client(logging.WARNING, "too-many-declines", client)
             self._leases.taint(address)
             self.release(address, now, is_relayed=is_relayed, how="")

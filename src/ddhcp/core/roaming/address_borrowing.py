@@ -130,7 +130,7 @@ class AddressBorrowing(Component):
         refusal = self._eligibility.refusal(client, address, LOAN, now)
         if refusal is None:
             self._granting.lend(address, client.key, client.chaddr, now)
-            self._context.count("dhcp.addresses_lent")
+            self._context.count_for(address, "addresses_lent")
             answer(address)
         elif refusal is Refusal.UNPROBED:
             self._probes.probe(address, client.scope, now, lambda at: self.lend(client, at, answer), _LOAN + client.key)

@@ -81,7 +81,7 @@ class Forwarding(Component):
         if forward is not None:
             forward.request, forward.link, forward.owner = request, link, owner
         elif self.pending.is_full:
-            self._context.count("dhcp.drop.too-many-forwards")
+            self._context.count_for(address, "drop.too-many-forwards")
         else:
             self.pending.put(key, Forward(request, link, address, lease_s, owner), now)
 

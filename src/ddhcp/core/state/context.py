@@ -21,6 +21,7 @@ from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..identity.transport import Transport
 from ..policy import LONGEST_GRANT_S
+from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
 from .absence import Absence
 from .block_log import block_lines
@@ -228,6 +229,10 @@ class Context:
     def count(self, name: str, amount: int = 1) -> None:
         """Add to a named statistics counter."""
         self.counters[name] = self.counters.get(name, 0) + amount
+
+    def count_for(self, address: int, name: str) -> None:
+        """Add to a counter of DHCPv4 or, if ``address`` is a slot, of DHCPv6."""
+        self.count(f"dhcp.{name}" if address < FIRST_SLOT else f"dhcp6.{name}")
 
     def statistics(self) -> dict[str, int]:
         """Return all counters by name."""

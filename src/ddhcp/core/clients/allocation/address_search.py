@@ -52,7 +52,7 @@ class AddressSearch(Component):
         oldest = self._leases.oldest_offer(scope)
         if oldest is None or not self._is_stale(oldest, now) or self._conflicts.is_awaited(oldest.address):
             return None
-        self._context.count("dhcp.offers_recycled")
+        self._context.count_for(oldest.address, "offers_recycled")
         return self._forget(oldest)
 
     @staticmethod

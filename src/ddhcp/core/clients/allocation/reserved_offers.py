@@ -62,6 +62,6 @@ class ReservedOffers(Component):
 
     def log_unavailable(self, exchange: Exchange, address: int, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
-        self._context.count("dhcp.reservations_unavailable")
+        self._context.count_for(address, "reservations_unavailable")
         client = log_fields(exchange.request, address)
         self._context.log_client(logging.WARNING, "reservation-unavailable", client, reason=reason)

@@ -63,7 +63,7 @@ class WaitQueue(Component):
 
     def add(self, exchange: Exchange, now: float) -> bool:
         """Queue a client until an address is free. Returns False if the queue is full."""
-        self._context.count("dhcp.no_address")
+        self._context.count_for(exchange.policy.network.prefix, "no_address")
         scope = exchange.policy.scope
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
         kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN

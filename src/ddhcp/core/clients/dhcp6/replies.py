@@ -121,6 +121,7 @@ class Replies6(Component):
     ) -> None:  # fmt: skip
         request, event = transaction.request, transaction.event
         payload = build_reply(request, kind, self.server_id, ias, options, status)
+        self._context.count("dhcp6.send_pkg")
         self._context.count("dhcp6.send_reply" if kind == c.REPLY else "dhcp6.send_advertise")
         binding = granted[0].slot if granted is not None and len(granted) == 1 else None
         self._context.effects.append(

@@ -69,7 +69,7 @@ class AckNakDecider(Component):
         if is_ours or may_refuse or exchange.owns(self._leases.at(address)):
             self._replies.nak(exchange, refusal.value, address, now)
             return
-        self._context.count("dhcp.unknown_address")
+        self._context.count_for(address, "unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
     def refuse(self, exchange: Exchange, address: int, refusal: Refusal, now: float, retry: Callback) -> None:
@@ -77,7 +77,7 @@ class AckNakDecider(Component):
         if not self._is_admitted(exchange, address, self._leases.at(address), now):
             return
         if refusal is Refusal.UNKNOWN_CLIENT:
-            self._context.count("dhcp.unknown_client")
+            self._context.count_for(address, "unknown_client")
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", refusal.value, address)
         elif refusal is Refusal.UNPROBED or refusal is Refusal.PROBING:
             self._decisions.note(exchange.chaddr, now, "REQUEST", "checking", Refusal.PROBING.value, address)

@@ -83,7 +83,7 @@ class RemoteRequests(Component):
         # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
         # from a previous DHCP server.
         self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(exchange, "", now))
-        self._context.count("dhcp.unknown_owner")
+        self._context.count_for(address, "unknown_owner")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 
     def owner_answered(self, exchange: Exchange, event: RenewalAnswered, now: float) -> None:
