@@ -377,7 +377,7 @@ CONFIG_APPLIED = with_optional(
 SUBNET_LISTS = {
     "ranges": array(string("FIRST-LAST")),
     "routers": array(ipv4()),
-    "dns_servers": array(ipv4()),
+    "dns_servers": array(string("An address of the subnet's family")),
     "relays": array(string("Address or network of relay agents")),
 }
 SUBNET = record(
@@ -398,7 +398,6 @@ SUBNET6 = _changed(
     "Subnet6",
     SUBNET,
     ("routers",),
-    dns_servers=array(string(format="ipv6")),
     prefix_pools=array(record(prefix=string(), length=unsigned("Of the delegated prefixes"), **_USAGE["properties"])),
 )
 SUBNETS = response(subnets=array(SUBNET), subnets6=array(SUBNET6))

@@ -37,7 +37,7 @@ export const hasIpv6 = () => networks.some((network) => network.includes(":"));
 // A prefix pool is shown like a subnet, below the one in which it is delegated.
 const withPrefixPools = (subnet) => [subnet, ...subnet.prefix_pools.map((pool) => ({
   ...pool, network: pool.prefix, name: `in /${pool.length}`, ranges: [`delegated in ${subnet.network}`],
-  lease_time_s: subnet.lease_time_s,
+  lease_time_s: subnet.lease_time_s, parent: subnet,
 }))];
 
 function meter(subnet) {
@@ -61,7 +61,7 @@ function subnetRow(subnet) {
   return element("li", {},
     element("div", {}, clipped("p", label(subnet)), clipped("p", details, "quiet wide")),
     element("div", {}, meter(subnet), usage),
-    subnet.network.includes(":") ? "" : button("Edit", () => edit(subnet).catch((error) => showNotice(error.message, true)), {
+    button("Edit", () => edit(subnet.parent ?? subnet).catch((error) => showNotice(error.message, true)), {
       "aria-label": `Edit subnet ${subnet.network}`,
     }));
 }
@@ -70,8 +70,9 @@ async function edit(subnet) {
   const path = `subnets/${subnet.network}`;
   const settings = await get(path);
   const effective = { ...subnet, lease_time: duration(subnet.lease_time_s) };
-  const asText = (value) => [value ?? []].flat().join(", ").replaceAll("/32", "");
-  const fields = Object.entries(LABELS).map(([name, text]) => {
+  const isIpv6 = subnet.network.includes(":"); // its routers advertise themselves
+  const asText = (value) => [value ?? []].flat().join(", ").replaceAll(isIpv6 ? "/128" : "/32", "");
+  const fields = Object.entries(LABELS).filter(([name]) => !isIpv6 || name !== "routers").map(([name, text]) => {
     const disabled = settings.local.includes(name);
     const value = asText(settings[name]);
     const placeholder = value ? "default" : asText(effective[name]);
@@ -99,7 +100,7 @@ byId("add-subnet").addEventListener("click", () => openForm({
   help: "Applies to all nodes. Clients are served on a node's own interface in this network, or through relay agents. "
     + "Separate values with commas.",
   fields: [
-    { name: "network", label: "Network", required: true, placeholder: "10.0.5.0/24", pattern: "\\s*[0-9.]+/[0-9.]+\\s*" },
+    { name: "network", label: "Network", required: true, placeholder: "10.0.5.0/24", pattern: "\\s*[0-9a-fA-F:.]+/[0-9.]+\\s*" },
     ...Object.entries(LABELS).map(([name, text]) => ({ name, label: text, placeholder: NEW_PLACEHOLDERS[name] ?? "default" })),
   ],
   action: "Add",
