@@ -271,11 +271,11 @@ HOOK: Setting[str | None] = Setting(
     flag_help="run COMMAND lease|release|inform IP MAC, or endlearning",
 )  # fmt: skip
 HOOK_EVENTS = Setting(
-    "hook.events", ListOf(Choice(*EVENT_NAMES), len(EVENT_NAMES)), (),
+    "hook.events", ListOf(Choice(*EVENT_NAMES, metavar="EVENT"), len(EVENT_NAMES)), (),
     "Additional events that run the hook command: an address block is claimed, released or lost to a peer; a peer "
     "appears or falls silent; a DHCPv6 lease is granted, ends or is declined",
     "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
-    flag_help="additional event that runs the hook; repeatable",
+    flag_help=f"additional event that runs the hook; repeatable: {', '.join(EVENT_NAMES)}",
 )  # fmt: skip
 STORE_PATH: Setting[str | None] = Setting(
     "store.path", STORE, None,

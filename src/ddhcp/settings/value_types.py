@@ -208,9 +208,9 @@ class Text:
 class Choice:
     """Setting type for one of a fixed set of keywords."""
 
-    def __init__(self, *words: str) -> None:
+    def __init__(self, *words: str, metavar: str = "") -> None:
         self.words = words
-        self.metavar = "|".join(words)
+        self.metavar = metavar or "|".join(words)
 
     def read(self, value: object) -> str:
         """Validate a value from the configuration file and convert it to the setting's type."""
