@@ -35,7 +35,7 @@ class Absences(Component):
         self._data_loss = data_loss
         self._supervisor = supervisor
         self._returned_at = self._noted_at = -math.inf
-        self._client_heard_at = self._looking_until = -math.inf
+        self._looking_until = -math.inf
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process. Called before every event."""
@@ -49,10 +49,10 @@ class Absences(Component):
         This node is unplugged, and declares its partners down; they lease its free addresses; it is plugged in again,
         and hears a client before the next heartbeat. Only the silence of the clients tells that from a dead partner.
         """
-        context = self._context
+        context, absence = self._context, self._context.absence
         if not context.has_partner:
             return True
-        quiet_s, self._client_heard_at = now - max(self._client_heard_at, context.started_at), now
+        quiet_s, absence.client_heard_at = now - max(absence.client_heard_at, context.started_at), now
         if quiet_s > context.down_after_s(context.lease_time_s) and any(
             peer.is_down and not peer.has_resigned for peer in self._peers.partners.values()
         ):

@@ -26,7 +26,7 @@ MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
 BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
-FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that has been down this long is no longer reported
+FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that is still down when a client is heard this much later
 
 
 def beacon_sender(data: bytes) -> NodeIdentity:
@@ -241,7 +241,9 @@ class FailureDetector(Component):
         self._check_at = now + context.config.heartbeat_s if missing else math.inf
         for peer in missing:
             self._send_beacon(peer)
-            if now > max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S and not peer.has_resigned:
+            # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
+            forgotten_at = max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S
+            if context.absence.client_heard_at > forgotten_at and not peer.has_resigned:
                 self.forget(peer)
             elif not peer.is_down and now >= self.down_at(peer, context.longest_term_s):
                 self.declare_down(peer, now, "registry" if context.has_node_list else "timer")

@@ -24,6 +24,7 @@ class Absence:
         self.clock_stopped_s = 0.0  # the sum of all clock stops; it only grows
         self.clock_resumed_at = -math.inf  # the end of the last one
         self.bypassed_until = -math.inf  # until when peers may claim blocks without asking this node
+        self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
         self.alive_at: float | None = None  # as stored: this node ran then, and was not waiting for its partners
         # Rule 11: partners may have taken over, and this node has not compared with them since.
         self.is_unconfirmed = False
