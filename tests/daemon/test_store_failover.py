@@ -54,6 +54,14 @@ def test_a_wall_clock_step_does_not_move_the_time_of_a_loss(path: Path, monkeypa
     assert restart(path, f.SaveNode(NODE)).replica_sets == (REPLICAS,)
 
 
+def test_the_time_of_a_release_is_stored(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    kept = StoredLease(0x0A000161, b"\x01", bytes(16), "kept", 500.0)
+    released = StoredLease(0x0A000162, b"\x02", bytes(16), "kept", 500.0, released_at=100.0)
+    assert restart(path, f.SaveLease(kept), f.SaveLease(released)).leases == (kept, released)
+    monkeypatch.setattr(database, "wall_minus_boot", lambda: WALL + 3600)
+    assert restart(path, f.SaveNode(NODE)).leases == (kept, released)
+
+
 def test_a_replica_set_survives_a_new_prefix_but_not_a_new_block_size(path: Path) -> None:
     restart(path, f.SaveReplicaSet(REPLICAS))
     assert restart(path, pool=Pool(0x0A000000, 22, 32)).replica_sets == (replace(REPLICAS, index=11),)

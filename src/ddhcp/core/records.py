@@ -122,6 +122,7 @@ class StoredLease:
     ``generation`` grows when the holder changes. ``allocator``: the node that may allocate the address while it is free
     (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
     binding yet. ``has_agreed``: this node has agreed to end the binding, and does not renew it.
+    ``released_at``: when the client of a kept row sent its RELEASE, None if it did not.
 
     Not every renewal is persisted. A row covers renewals of at most ``granted_s`` seconds that end by ``held_until``,
     so after a crash the lease may run until :meth:`latest_end`.
@@ -143,6 +144,7 @@ class StoredLease:
     has_agreed: bool
     relay_info: bytes
     fqdn_flags: int
+    released_at: float | None
 
     def latest_end(self, now: float) -> float:
         """Return the latest possible end of this lease, including unpersisted renewals up to ``now``."""
@@ -167,6 +169,7 @@ class StoredLease:
         has_agreed: bool = False,
         relay_info: bytes = b"",
         fqdn_flags: int = -1,
+        released_at: float | None = None,
     ) -> None:
         self.address = address
         self.identity = identity
@@ -184,6 +187,7 @@ class StoredLease:
         self.has_agreed = has_agreed
         self.relay_info = relay_info
         self.fqdn_flags = fqdn_flags
+        self.released_at = released_at
 
 
 @dataclass(slots=True, frozen=True)

@@ -50,7 +50,7 @@ _INSERTS: Final = [  # by the number of rows
     for rows in range(ROWS_PER_STATEMENT + 1)
 ]
 
-_LEASE_VALUES: Final = 16  # per row, in the order of StoredLease's fields
+_LEASE_VALUES: Final = 17  # per row, in the order of StoredLease's fields
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 _DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
     "lease": ForgetLease,
@@ -72,7 +72,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags,
+                row.relay_info, row.fqdn_flags, row.released_at,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -233,6 +233,8 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
     values: list[object] = []
     for row in rows:
         held_until = row.held_until + to_wall if row.granted_s else 0.0
+        if row.released_at is not None:  # a kept row covers no renewal, so the column is free for this instant
+            held_until = row.released_at + to_wall
         # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
         values += (
             row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,

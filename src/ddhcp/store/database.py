@@ -360,7 +360,7 @@ class SqliteStore:
             db.execute("update node set alive_at = alive_at + ?", (step,))
             db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
-            db.execute("update lease set held_until = held_until + ? where granted_s > 0", (step,))
+            db.execute("update lease set held_until = held_until + ? where held_until != 0", (step,))
             self._wall_minus_boot += step
         db.execute("insert or replace into clock values (1, ?, ?)", (boot_id(), self._wall_minus_boot))
         self._is_clock_saved = True

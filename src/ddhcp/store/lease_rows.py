@@ -83,4 +83,5 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         address, identity, chaddr, name, expires_at + to_boot, hostname, interned.setdefault(granted_s, granted_s),
         held_until + to_boot if granted_s else 0.0, 0, generation, interned.setdefault(allocator, allocator),
         interned.setdefault(term_s, term_s), is_pending != 0, has_agreed != 0, relay_info, fqdn_flags,
+        held_until + to_boot if held_until and not granted_s and name == "kept" else None,
     )  # fmt: skip

@@ -28,6 +28,7 @@ HAS_AGREED: Final = 2
 IS_RELEASED: Final = 4
 IS_CONFIRMED: Final = 8  # the sender knows of a grant; otherwise it only found the record in its store
 IS_OWN_GRANT: Final = 16  # the client's latest request reached the sender directly
+HAS_GRANTED: Final = 32  # ``granted_ago_ms`` dates a grant by the sender, rather than its start
 
 # Flags of a section.
 IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes

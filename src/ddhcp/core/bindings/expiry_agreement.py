@@ -13,7 +13,7 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..safeguards import Safeguard
-from ..state.blocks import TRANSIT_S
+from ..state.blocks import DRIFT, TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
@@ -102,11 +102,24 @@ class ExpiryAgreement(Component):
             self.cancel(lease, now)
             return
         self._leases.extend(lease, now + record.remaining_s)
-        if lease.released_at is not None and now - record.granted_ago_ms / 1000 > lease.released_at:
-            self.cancel(lease, now)  # the client may have come back to that member
+        if lease.released_at is not None and self._may_have_returned(lease.released_at, record, now):
+            self.cancel(lease, now)
         elif lease.agreed_by is not None and member not in lease.agreed_by:
             lease.agreed_by = (*lease.agreed_by, member)
             self.advance(lease, now)
+
+    def _may_have_returned(self, released_at: float, record: AddressRecord, now: float) -> bool:
+        """Return whether a member can have granted a lease after its release. A wall clock is no proof against that."""
+        context = self._context
+        is_measured = released_at >= max(context.started_at, context.absence.clock_resumed_at)
+        return not is_measured or record.granted_ago_ms / 1000 < (now - released_at) * (1 + DRIFT)
+
+    def propose_again(self, lease: Lease, record: AddressRecord, now: float) -> None:
+        """Propose the end of a released binding anew, because a higher generation has voided all agreements."""
+        lease.agreed_by, lease.has_agreed = None, bool(record.flags & wire.HAS_AGREED)
+        self._leases.extend(lease, now + record.remaining_s)
+        self._publisher.save(lease.address)
+        self._replica_sets.to_review[self._context.pool.index_of(lease.address)] = None
 
     def cancel(self, lease: Lease, now: float) -> None:
         """Withdraw a proposal to end a binding, and let the replica set members that agreed renew again."""

@@ -14,13 +14,13 @@ from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..state.component import Component, State
-from ..state.failover_times import margin_s
+from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
 from .expiry_agreement import ExpiryAgreement
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
-RECENT_GRANT_S: Final = 60  # renewals are replicated sooner than this
+_DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
 
@@ -57,7 +57,12 @@ class RecordMerger(Component):
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
                 return False
-            self._adopt(record, ours, sender, now)
+            if ours is not None and self._release_stands(ours, record, now):
+                # Rule 4. A member that missed the release cancels its proposal, which this node then repeats.
+                self._leases.set_version(record.address, record.generation, self._allocator_of(record))
+                self._agreement.propose_again(ours, record, now)
+            else:
+                self._adopt(record, ours, sender, now)
             ours = self._leases.binding(record.address)
         elif ours is not None and record.state == wire.RECORD_LEASED:
             self._on_renewed(ours, record, sender, now)
@@ -96,6 +101,18 @@ class RecordMerger(Component):
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
         return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+
+    def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
+        """Return whether a record is of a binding that was released here, and shows no grant after that."""
+        if ours.released_at is None or ours.state is not KEPT or not belongs(ours, record.identity, record.chaddr):
+            return False
+        if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
+            return False
+        # A sender that has restarted, or only stores the lease, cannot date the grant. The expiry bounds it.
+        granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
+        if record.flags & _DATES_GRANT:
+            granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
+        return granted_at <= ours.released_at
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:
@@ -166,7 +183,7 @@ class RecordMerger(Component):
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
         # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
-        if lease.released_at is not None and (granted_at <= lease.released_at or not record.flags & wire.IS_OWN_GRANT):
+        if self._release_stands(lease, record, now):
             return
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
@@ -190,8 +207,8 @@ class RecordMerger(Component):
 
         A restart extends a lease by its slack. If that earned new slack, repeated restarts would keep it from expiring.
         """
-        is_recent = record.flags & wire.IS_CONFIRMED and record.remaining_s + RECENT_GRANT_S >= record.term_s
-        is_renewal = is_recent or record.flags & wire.IS_OWN_GRANT
+        granted_s = record.remaining_s + record.granted_ago_ms / 1000
+        is_renewal = record.flags & _DATES_GRANT and granted_s <= record.term_s + ROUNDING_S
         return self._context.config.renewal_slack_s if is_renewal else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:

@@ -187,6 +187,8 @@ class Termination(Component):
         while (lease := self._leases.pop_expired(now)) is not None:
             if lease.state is LEASED:
                 self._agreement.suspend(lease, "expired")
+                if self._replica_sets.at(lease.address).peers:  # or a restart would revive it there, by its row's slack
+                    self._publisher.save(lease.address)
             elif lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
                 self._context.internal_events.append(AddressesFree())

@@ -143,6 +143,8 @@ def _flags(lease: Lease, to: NodeIdentity) -> int:
         flags |= wire.PROPOSES_END
     if lease.released_at is not None or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED
+    if lease.granted_at > -math.inf:
+        flags |= wire.HAS_GRANTED
     if lease.renewed_at > -math.inf:
         flags |= wire.IS_CONFIRMED
         if lease.granted_at == lease.renewed_at and not lease.place:

@@ -108,6 +108,7 @@ class Lease:
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
             self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
+            self.released_at if self.state is KEPT else None,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:

@@ -1,0 +1,70 @@
+"""A RELEASE that a replica missed holds until the client gets the address again, and no longer."""
+
+from __future__ import annotations
+
+import pytest
+
+from ddhcp.core import events as e
+from support.virtual_lan import LEASE_S, VirtualLan
+
+
+def released_beyond_a_cut(servers=2):
+    """Return a LAN, and a client that released its lease at server 0 just after the last server was cut off."""
+    lan = VirtualLan(servers)
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.cut = lambda sender, receiver: servers - 1 in (sender, receiver)
+    lan.give_back(client, at=0)
+    lan.run_for(100)
+    return lan, client
+
+
+def heal(lan):
+    lan.partition(False)
+    lan.run_for(130)
+
+
+def is_withheld(lan, client):
+    """Return whether new clients get every address but this client's."""
+    return len(lan.arrive(126)) == 125 and list(lan.held.values()).count(lan.held[client]) == 1
+
+
+def test_a_release_outlasts_a_restart():
+    lan, client = released_beyond_a_cut()
+    lan.start(0)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == []
+
+
+def test_a_stored_release_frees_nothing_early_since_the_wall_clock_dates_it():
+    lan, client = released_beyond_a_cut()
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.run_for(60)
+    lan.disks[0].leases[lan.held[client]].released_at += 600  # the clock is set back while the server is off
+    lan.start(0)
+    heal(lan)
+    assert is_withheld(lan, client)
+
+
+def test_a_release_outlasts_the_objection_of_a_member_that_missed_it():
+    lan, client = released_beyond_a_cut(3)
+    lan.cut = lambda sender, receiver: {sender, receiver} == {0, 2}  # it first meets the member that has agreed
+    lan.run_for(130)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == []
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_release_at_a_silent_server_does_not_end_a_later_lease(restarts):
+    lan = VirtualLan(3)
+    (client,) = lan.arrive(1, at=0)
+    lan.feed(0, e.StoreHealth(False))
+    lan.give_back(client, at=0)
+    lan.run_for(4000 if restarts else 100)  # a restart leaves only the expiry to date a grant, less the slack
+    assert lan.renew([client]) == {LEASE_S}  # by both others, so that neither counts as the client's server
+    lan.run_for(30)
+    if restarts:
+        lan.start(1, 2)
+    lan.feed(0, e.StoreHealth(True))
+    lan.run_for(130)
+    assert lan.storing(lan.held[client]) == [0, 1, 2]
