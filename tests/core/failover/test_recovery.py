@@ -508,3 +508,49 @@ def test_a_server_that_returns_alone_probes_an_expired_lease_before_it_confirms_
     lan.run_for(20)
     reply = lan.exchange(c.REQUEST, client, options=[(50, lan.held[client])])
     assert (reply is not None and reply.message_type == c.ACK) == (user == "itself")
+
+
+def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
+    lan = VirtualLan(pool=POOL, lease_time_s=7 * 86400, peer_down_after_s=86400, heartbeat_s=60_000)
+    lan.arrive(4)
+    lan.partition()
+    lan.run_for(10 * 86400)
+    lan.exchange(c.DISCOVER, 999, 1)
+    assert len(lan.arrive(SIZE - 5, 1)) == SIZE - 5
+    lan.partition(False)
+    lan.arrive(3, 0)
+    assert not lan.duplicates
+
+
+def test_a_resigned_server_that_returns_alone_refuses_no_lease_of_its_partner():
+    lan = VirtualLan(pool=POOL, lease_time_s=300, peer_down_after_s=NEVER, heartbeat_s=15)
+    former = {lan.held[client] for client in lan.arrive(SIZE)}
+    lan.stop(0)
+    lan.run_for(400)
+    (client,) = lan.arrive(1)
+    assert lan.held[client] in former
+    lan.stopped.add(1)
+    lan.start(0)
+    lan.run_for(120)
+    assert lan.exchange(c.REQUEST, client, ciaddr=lan.held[client]) is None
+
+
+# --- renewals that were not written -----------------------------------------------------------------
+
+
+def test_a_restart_does_not_revive_an_expired_lease():
+    lan = VirtualLan(pool=POOL, lease_time_s=3600)
+    (client,) = lan.arrive(1)
+    lan.run_for(3610)
+    lan.start(1)
+    assert lan.storing(lan.held[client]) == []
+
+
+def test_crashes_in_turn_prolong_a_lease_by_one_slack_at_most():
+    lan = VirtualLan(pool=POOL, lease_time_s=3600)
+    (client,) = lan.arrive(1, at=0)
+    for wait_s in (3000, 2400):
+        lan.run_for(wait_s)
+        lan.start(1)
+    lan.run_for(2000)
+    assert lan.disks[0].leases[lan.held[client]].state == "expired"

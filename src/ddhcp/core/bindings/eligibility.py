@@ -166,7 +166,8 @@ class Eligibility(Component):
         may_probe = is_outdated and occasion in (REBOOTING, SELECTING) and self._probes.can_probe_scope(client.scope)
         is_stale = is_own and may_probe
         if holder is not None and is_taken(holder.state) and not (is_stale or (is_outdated and not is_own)):
-            if not is_own and occasion in CLAIMS_A_LEASE and now < self._context.absence.waits_until:
+            absence = self._context.absence
+            if not is_own and occasion in CLAIMS_A_LEASE and (now < absence.waits_until or absence.has_resigned):
                 return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
             if holder.state is DECLINED:
                 if is_used_by(holder, client.chaddr):
