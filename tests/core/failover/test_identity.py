@@ -6,6 +6,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
+from ddhcp.core.effects import SendUnicast
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.swarm import Key, KeyRing
 from support.moving_lan import RELAY, MovingLan, RoutedLan, link_local
@@ -59,6 +60,23 @@ def test_the_servers_return_with_each_others_addresses(a, keys):
     lan.stopped.update((0, 1))
     lan.start(a)
     lan.start(1 - a)
+    assert_healthy(lan, staying)
+
+
+@setups
+def test_a_datagram_that_leaves_after_a_change_of_address_is_no_new_peer(a, keys):
+    lan = MovingLan(keys=keys, **SETTINGS)
+    staying = lan.arrive(10)
+    waiting = []
+    while not any(isinstance(effect, SendUnicast) for effect in waiting):
+        lan.run_until(lan.nodes[a].deadline() - 0.001)
+        lan.now += 0.001
+        waiting = lan.nodes[a].handle(e.Wake(), lan.now + 1e-6)
+    lan.move(a, link_local(0xF1))
+    for effect in waiting:  # their commit ends only now
+        lan._perform(a, effect)
+    lan.run_for(15)
+    assert known(lan, 1 - a) == 1
     assert_healthy(lan, staying)
 
 

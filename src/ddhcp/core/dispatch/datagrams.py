@@ -69,7 +69,8 @@ class PeerDispatcher(Component):
             return
         if transport.is_checking or not self._components.strangers.can_read(data, source, now):
             return
-        if transport.routes and source == locator and transport.may_be_clone(source, now):
+        is_plain = bool(transport.routes) and source == locator
+        if is_plain and (transport.may_be_clone(source, now) or transport.predates_move(data, locator, now)):
             return
         if not self._unauthenticated.accepts_datagram(data, source, now):
             return

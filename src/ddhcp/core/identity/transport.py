@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm import command_of
 from ...swarm.constants import FIRST_EXTENSION
 from ...swarm.identity import FOR_ALL, put_in_envelope
@@ -18,18 +18,19 @@ from .peer import MAX_PEERS
 MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
 LINK_PREFERRED_S: Final = 12.0  # a peer that was heard on the link this recently is not reached by a route
 RETURN_CHECK_S: Final = 1.0  # for two processes with one identity to find each other
+MOVING_S: Final = 6.0  # a datagram waits no longer for its commit
 _LINK_LOCAL: Final = b"\xfe\x80"
 
 
 class Route:
     """A peer's present address, its node id, and when an authenticated message last came from there."""
 
-    __slots__ = ("heard_at", "locator", "node_id", "returned_at")
+    __slots__ = ("heard_at", "learned_at", "locator", "node_id", "returned_at")
 
     def __init__(self, locator: bytes, node_id: bytes, heard_at: float) -> None:
         self.locator = locator
         self.node_id = node_id
-        self.heard_at = heard_at
+        self.heard_at = self.learned_at = heard_at
         self.returned_at = -math.inf  # when its first address, which it had left, began to send again
 
 
@@ -76,6 +77,15 @@ class Transport:
         if node is not None and route is not None and _is_classic(data) and data.startswith(route.node_id):
             return node
         return NodeIdentity(source)
+
+    def predates_move(self, data: bytes, locator: bytes, now: float) -> bool:
+        """Return whether to ignore a datagram without an envelope, from an address to which a peer has just moved.
+
+        The datagram waits for a commit; the address changes; it leaves from there, and would pass for a new node's.
+        """
+        node = self.node_at.get(locator, NO_PEER)
+        route = self.routes.get(node) if node != locator else None
+        return route is not None and now < route.learned_at + MOVING_S and data.startswith(route.node_id)
 
     def may_be_clone(self, node: NodeIdentity, now: float) -> bool:
         """Return whether to ignore a datagram from a peer's first address, because the peer is known at another.
