@@ -596,3 +596,13 @@ def test_restarts_do_not_keep_an_abandoned_lease_alive():
     lan.restart(1)
     lan.run_for(1000)
     assert lan.storing(lan.held[client]) == []
+
+
+def test_the_first_claim_of_a_block_that_is_stored_for_a_reservation_is_no_loss_to_its_replicas():
+    hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
+    lan = VirtualLan(3, pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()))
+    for client in hosts:
+        assert lan.exchange(c.DISCOVER, client, at=client % 3).yiaddr == hosts[client]
+    lan.run_for(60)
+    members = [x for disk in lan.disks for replicas in disk.replica_sets.values() for x in replicas.members]
+    assert {member.lost_at for member in members} == {None}

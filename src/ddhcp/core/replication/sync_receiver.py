@@ -89,6 +89,8 @@ class SyncReceiver(Component):
 
     def _is_superseded(self, replicas: ReplicaSet, peer: Peer) -> bool:
         """Return whether to drop the stored replica set for a peer's other one, because nothing depends on it."""
+        if not replicas.epoch and replicas.has_live(peer.address):
+            return False  # a member has claimed the block; to drop the set and rejoin would look like a lost disk
         block = self._table.get(replicas.index)
         owner = block.owner_address if block is not None and block.state is BlockState.CLAIMED else peer.address
         # A member that has moved on to another set shows that the known claim is outdated.
