@@ -38,10 +38,9 @@
 #define MERGE_OUTLASTS_CUT 8 /* that comparison is awaited even if the member is unreachable */
 #define DISPUTE_HOLDS 9      /* the winner of a dispute holds the block */
 #define HOLD_AWAITS_MERGE 10 /* until the loser is an active member and all have compared */
-/* An assumption, which can be left out in the same way. */
-#define DISPUTED_CLAIMS_RUN 11 /* no claim expires during a dispute */
+#define NEWCOMER_MERGES 11   /* a member that has not compared since it joined may claim for another set: await that */
 #if defined(WITHOUT) && !WITHOUT
-#error WITHOUT names no rule or assumption
+#error WITHOUT names no rule
 #endif
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -82,6 +81,7 @@ typedef Server {
     unsigned contender : 2;
     bit is_held;
     bit is_syncing;
+    unsigned newcomers : 3;
     unsigned unmerged : 3;
     unsigned uncompared : 3; /* a bit for each server */
     bit is_warned            /* only the property reads this */
@@ -144,6 +144,7 @@ inline note_members(n) {
 
 inline join(n, added) {
     entry(n, added) = ENTRY(rank(n, added) + 1, JOINING);
+    server[n].newcomers = server[n].newcomers | (added != n) << added;
     note_members(n);
     compare(n)
 }
@@ -153,12 +154,18 @@ inline drop(n) {
     entry(n, 0) = 0; entry(n, 1) = 0; entry(n, 2) = 0;
     server[n].epoch = 0; server[n].record = NO_RECORD; server[n].has_others = false;
     server[n].outsider = NOBODY; server[n].contender = NOBODY;
-    server[n].is_syncing = false; server[n].unmerged = 0; server[n].uncompared = 0
+    server[n].is_syncing = false; server[n].newcomers = 0; server[n].unmerged = 0; server[n].uncompared = 0
 }
 
 /* --- claims (PeerClaims._take): r hears the claim of s ------------------------------------------ */
 
 inline take_claim() {
+    if
+    :: RULE(NEWCOMER_MERGES) && server[r].newcomers >> s & 1 && !(server[r].unmerged >> s & 1) ->
+        resynchronise(r);
+        server[r].unmerged = server[r].unmerged | 1 << s
+    :: else
+    fi;
     if
     :: claims_block(r) && !(entry(r, s) -> precedes(s, r) : is_stronger(s, r)) ->
         if
@@ -191,6 +198,7 @@ inline take_member_claim() {
      && !claims_block(r) && (!is_used(r) || !RULE(USED_SET_STAYS)))
 
 #define has_members_claim (server[r].owner != NOBODY && represents(server[r].owner, r))
+#define is_newcomer(m) (m != r && is_live(s, m) && (!entry(r, m) || rank(s, m) > rank(r, m)))
 #define is_foreign(m) \
     (m != r && is_live(s, m) && !is_live(r, m) && \
      (RULE(STRANGER_MERGES) && state(s, m) == ACTIVE || RULE(STALE_SET_MERGES) && !has_members_claim))
@@ -202,6 +210,7 @@ inline merge_members() {
         if
         :: entry(s, m) > entry(r, m) ->
             foreign = foreign | is_foreign(m) << m;
+            server[r].newcomers = server[r].newcomers | is_newcomer(m) << m;
             is_changed = is_changed || state(s, m) != ACTIVE || entry(s, m) != entry(r, m) + 1
         :: else
         fi
@@ -270,6 +279,7 @@ inline exchange(a, b, is_answered) {
         server[a].has_others = server[a].has_others || server[b].has_others;
         server[a].uncompared = server[a].uncompared & (is_new_round -> 7 : ~(1 << b));
         server[a].is_syncing = server[a].is_syncing && server[a].uncompared;
+        server[a].newcomers = server[a].newcomers & server[a].uncompared;
         server[a].unmerged = server[a].unmerged & server[a].uncompared
     :: else
     fi
@@ -295,7 +305,7 @@ active [NODES] proctype node() {
 end:
     do
     :: WHEN(allocates(me) && server[me].record != BOUND && allocator(me) == me) bind(me) }
-    :: WHEN(server[me].owner != NOBODY && NEEDS(DISPUTED_CLAIMS_RUN, !DISPUTES))
+    :: WHEN(server[me].owner != NOBODY)
         printf("%d sees the claim of %d expire\n", me, server[me].owner);
         if
         :: claims_block(me) -> resynchronise(me); clear()

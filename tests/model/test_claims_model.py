@@ -17,17 +17,19 @@ FORMER_FOUNDER = "FORMER=2"
 CLAIMED_AGAIN = "REPLICA=0 FORMER=1 CLAIMS=2"
 INVITED = "REPLICA=0 INVITES=1"
 DISPUTE = "REPLICA=0 DISPUTES=1"
-VERIFIED = [STALE_SET, FORMER_REPLICA, FORMER_FOUNDER, CLAIMED_AGAIN, INVITED, DISPUTE]
+INVITED_CLAIMANT = f"{INVITED} CLAIMS=1"
+VERIFIED = [
+    STALE_SET, FORMER_REPLICA, FORMER_FOUNDER, CLAIMED_AGAIN, INVITED_CLAIMANT, DISPUTE, f"{DISPUTE} FORMER=1",
+    f"{DISPUTE} INVITES=1",
+]  # fmt: skip
 NEEDED_IN = {
     "OUTSIDER": FORMER_REPLICA,
     "STALE_SET_MERGES": FORMER_REPLICA,
     "USED_SET_STAYS": DISPUTE,
     "DISPUTE_HOLDS": DISPUTE,
     "HOLD_AWAITS_MERGE": DISPUTE,
-    "DISPUTED_CLAIMS_RUN": DISPUTE,
+    "NEWCOMER_MERGES": INVITED_CLAIMANT,
 }
-# The limits that README.md states.
-UNSAFE = [f"{DISPUTE} FORMER=1", f"{DISPUTE} INVITES=1", f"{INVITED} CLAIMS=1"]
 
 
 def assert_duplicate(parameters: str) -> None:
@@ -48,11 +50,6 @@ def test_omitting_a_claim_rule_gives_a_duplicate(rule: str) -> None:
     parameters = NEEDED_IN.get(rule, STALE_SET)
     assert parameters in VERIFIED
     assert_duplicate(f"{parameters} WITHOUT={rule}")
-
-
-@pytest.mark.parametrize("parameters", UNSAFE)
-def test_the_claim_of_a_joining_member_is_taken_for_the_sets_own(parameters: str) -> None:
-    assert_duplicate(parameters)
 
 
 def test_a_misspelt_claim_rule_is_an_error() -> None:

@@ -188,6 +188,8 @@ class PeerClaims(Component):
             else:
                 replicas = self._replica_sets.get(claim.index)
                 is_member = replicas is not None and peer.address in replicas.members
+                if replicas is not None:
+                    self._replica_sets.note_claim(replicas, peer.address, now)
                 wins = (
                     self._replica_sets.precedes(replicas, peer.address)
                     if replicas is not None and is_member

@@ -35,8 +35,8 @@ class ReplicaSet:
 
     __slots__ = (
         "adopted_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced",
-        "joined_at", "lost_at", "members", "needs_all", "outsider", "peers", "refused", "round", "syncing_since",
-        "uncompared", "unknown_leases_until", "unmerged",
+        "joined_at", "lost_at", "members", "needs_all", "newcomers", "outsider", "peers", "refused", "round",
+        "syncing_since", "uncompared", "unknown_leases_until", "unmerged",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, epoch: int, founder: NodeIdentity) -> None:
@@ -56,6 +56,7 @@ class ReplicaSet:
         self.syncing_since: float | None = None  # since when this node's records may be stale
         self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
         self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
+        self.newcomers: list[NodeIdentity] = []  # members that have completed no comparison since they joined
         self.unmerged: list[bytes] = []  # new members that may have another set's leases; implies ``syncing_since``
         # Other claimants.
         self.contender = NO_PEER  # a non-member that announced the block while this node did
@@ -188,6 +189,7 @@ class ReplicaSets:
         """Begin to keep an address block's replica set and leases in memory."""
         replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
+        replicas.newcomers = [x.node for x in stored.members if x.node != SELF and x.state == JOINING]
         self._leases.add_block(stored.index, stored.founder)
         self._index(replicas)
         return replicas
@@ -275,6 +277,9 @@ class ReplicaSets:
             if merged != ours:
                 replicas.members[theirs.node] = merged
                 has_changed = True
+                is_new = ours is None or merged.rank > ours.rank
+                if is_new and theirs.node != SELF and theirs.node not in replicas.newcomers:
+                    replicas.newcomers.append(theirs.node)
                 is_activation = ours is not None and merged == replace(ours, state=ACTIVE)
                 needs_comparison = needs_comparison or not is_activation
         if has_changed:
@@ -362,6 +367,15 @@ class ReplicaSets:
         replicas.contender = node
         self.to_review[replicas.index] = None
 
+    def note_claim(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
+        """Stop allocating if a member claims the block before its first comparison, as it may do so for another set.
+
+        A node is invited; it claims the block with a set of its own and leases an address; this node would take that
+        claim for its set's, and lease the address again.
+        """
+        if node in replicas.newcomers and node not in replicas.unmerged and replicas.epoch:
+            self.await_merge(replicas, [node], now)
+
     def note_new_claimant(self, replicas: ReplicaSet, peer: Peer) -> None:
         """Record that a peer has begun to claim a stored block. A former member may have founded another set."""
         # A stale claim of a dead partner must not keep the survivor from serving.
@@ -397,6 +411,7 @@ class ReplicaSets:
         replicas.peers = [self._peers.pin(x.node) for x in replicas.members.values() if x.node and x.state != DOWN]
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
+        replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER
         replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=-math.inf)
@@ -446,6 +461,7 @@ class ReplicaSets:
         """Record that ``node`` has completed lease record comparison ``number``."""
         if number == replicas.round and node in replicas.uncompared:
             replicas.uncompared.remove(node)
+            replicas.newcomers = [x for x in replicas.newcomers if x != node]
             self.to_review[replicas.index] = None
 
 
