@@ -146,6 +146,7 @@ REGRESSIONS = {
     "a block stays closed when its claim is refreshed after a stopped clock": ("paused", 80203, {}),
     "a crash makes the partners believe that their disks were rolled back": ("recovery", 0, {}),
     "a resignation leaves blocks open": ("recovery", 1, {}),
+    "a server that resigned in strict mode returns into a partition": ("cascade", 90018, {}),
 }
 
 

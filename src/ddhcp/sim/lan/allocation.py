@@ -8,6 +8,7 @@ from ...core.pool import dotted
 from ...dhcp import Message
 from ..checks.configurations import Configurations
 from ..client import Client
+from ..host import DdhcpHost
 from ..observer import Observer
 from ..topology import Segment, client_chaddr
 from .availability import Availability
@@ -40,6 +41,7 @@ class AllocationChecker:
         self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
         self._ends_at: dict[int, float] = {}  # by address: when its last lease expires
         self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when that lease cannot count
+        self._prolonged_to: dict[int, float] = {}  # by address: the expiry that a server assumes after a crash
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
         self._free_then = len(segment.open_addresses())
@@ -53,6 +55,14 @@ class AllocationChecker:
             ends_at = max(self._ends_at.get(message.yiaddr, 0.0), self._observer.engine.now + message.lease_time_s)
             self._ends_at[message.yiaddr] = ends_at
             self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
+
+    def recovered(self, host: DdhcpHost) -> None:
+        """Count a start after a crash as a renewal of the leases on that disk, within ``store.renewal-slack``."""
+        for address, ends_at in self._ends_at.items():
+            row = host.disk.leases.get(address)
+            if row is not None and row.state == "leased":
+                until = min(ends_at + host.config.renewal_slack_s, self._observer.engine.now + self._longest_s)
+                self._prolonged_to[address] = max(until, self._prolonged_to.get(address, 0.0))
 
     def packet_lost(self, client: Client) -> None:
         """Start measuring a simulated client's wait again."""
@@ -173,7 +183,9 @@ class AllocationChecker:
             return 0.0
         ends_at, availability = self._ends_at[address], self._availability
         is_exact = availability.failed_until + availability.sync_s < ends_at - self._longest_s
-        return ends_at + (0.02 * self._longest_s + availability.sync_s if is_exact else self._longest_s)
+        margin_s = 0.02 * self._longest_s + availability.sync_s
+        free_at = ends_at + (margin_s if is_exact else self._longest_s)
+        return max(free_at, self._prolonged_to.get(address, -math.inf) + margin_s)
 
     def _open(self) -> frozenset[int]:
         """Return the addresses that every server may give to any client."""

@@ -73,6 +73,13 @@ class Availability:
         since = self.working_since.get(number, math.inf)
         return self._engine.now - since >= STARTUP_S
 
+    def is_still_resigned(self, number: int) -> bool:
+        """Return whether a server has resigned, and misses a partner that the operator has not declared down."""
+        stored = self.hosts[number].disk.node
+        others = [host.number for host in self.hosts if host.number not in (number, *self.declared_down_at)]
+        met_at = max((self.connected_since.get((number, other), math.inf) for other in others), default=-math.inf)
+        return stored is not None and stored.has_resigned and self._engine.now < met_at + self.sync_s
+
     def is_current(self, number: int) -> bool:
         """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
         return self.hosts[number].release is None

@@ -56,8 +56,17 @@ class ContinuityChecker:
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
-        if self._responsible(client, servers) or self._must_be_believed(client, servers):
+        responsible = self._responsible(client, servers)
+        working = list(self._availability.working_since)
+        is_believed = self._must_be_believed(client, servers) and self._prolonging(working) == working
+        if self._prolonging(responsible) or is_believed:
             self._grants[client.number].ignored += 1
+
+    def _prolonging(self, servers: list[int]) -> list[int]:
+        """Leave out the servers that resigned in strict mode and have returned alone (rule 10 of the protocol)."""
+        lan = self._observer.setup.lan
+        is_strict = lan is not None and (lan.is_routed or not lan.has_peer_down_timer)
+        return [number for number in servers if not (is_strict and self._availability.is_still_resigned(number))]
 
     def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
         """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
@@ -89,7 +98,7 @@ class ContinuityChecker:
             if last.address != client.address:
                 if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
                     self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
-            elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
+            elif last.is_full_length and share < FULL_LENGTH and granter in self._prolonging(responsible):
                 text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
                 self._observer.violation("I16", text, address=last.address)
         knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()

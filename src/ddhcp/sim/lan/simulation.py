@@ -53,6 +53,7 @@ class LanSimulation(World):
             segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
         }
         self._lost_disks: set[int] = set()
+        self._crashed: set[int] = set()
         self._link_rng = self.stream("client networks")
 
     def schedule(self) -> None:
@@ -77,6 +78,13 @@ class LanSimulation(World):
         for checker in self._allocation.values():
             checker.checkpoint()
         self._availability.update(self.unplugged)
+        for host in self._servers:
+            if not host.is_up and host.number not in self._availability.stopped:
+                self._crashed.add(host.number)
+            elif host.is_up and host.number in self._crashed:
+                self._crashed.remove(host.number)
+                for checker in self._allocation.values():
+                    checker.recovered(host)
         for number in self._lost_disks.intersection(self._availability.working_since):
             self._availability.disk_lost_at[number] = self.now
             self._lost_disks.remove(number)
