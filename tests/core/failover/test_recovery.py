@@ -511,7 +511,7 @@ def test_a_server_that_returns_alone_probes_an_expired_lease_before_it_confirms_
 
 
 def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
-    lan = VirtualLan(pool=POOL, lease_time_s=7 * 86400, peer_down_after_s=86400, heartbeat_s=60_000)
+    lan = VirtualLan(pool=POOL, lease_time_s=7 * 86400, peer_down_after_s=86400, heartbeat_s=60_000, lead_time_s=7200)
     lan.arrive(4)
     lan.partition()
     lan.run_for(10 * 86400)
