@@ -48,6 +48,13 @@ def test_failover_state_is_saved_replaced_and_deleted(path: Path) -> None:
     assert restart(path, f.ForgetReplicaSet(3)).replica_sets == ()
 
 
+def test_an_unfinished_merge_is_stored(path: Path) -> None:
+    merging = replace(
+        REPLICAS, members=(StoredMember(PEER.address, 0, 1), REPLICAS.members[1]), unmerged=(PEER.address,)
+    )
+    assert restart(path, f.SaveReplicaSet(merging)).replica_sets == (merging,)
+
+
 def test_a_wall_clock_step_does_not_move_the_time_of_a_loss(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     restart(path, f.SaveReplicaSet(REPLICAS))
     monkeypatch.setattr(database, "wall_minus_boot", lambda: WALL + 3600)

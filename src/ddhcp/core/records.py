@@ -100,13 +100,15 @@ class StoredReplicaSet:
     """The nodes that store the leases of address block ``index``.
 
     ``founder``: the node that claimed the block (16 bytes, b"" for this node); it allocates the addresses that have no
-    record. ``epoch``: a random number below 2^32 that distinguishes separate claims of one block.
+    record. ``epoch``: a random number below 2^32 that distinguishes separate claims of one block. ``unmerged``: the
+    live members that may have another set's leases.
     """
 
     index: BlockIndex
     epoch: int
     founder: NodeIdentity
     members: tuple[StoredMember, ...]
+    unmerged: tuple[NodeIdentity, ...] = ()
 
 
 @dataclass(slots=True, init=False)

@@ -38,7 +38,7 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
-from .contents import shifted
+from .contents import UNMERGED, shifted
 from .history import write_history
 from .pool_change import BlockKeys
 
@@ -96,7 +96,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
     if isinstance(effect, SaveReplicaSet):
         row = effect.replica_set
         members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered, x.is_cleared) for x in row.members]
-        return "replica_set", row.index, row.epoch, row.founder, members
+        return "replica_set", row.index, row.epoch, row.founder, members, row.unmerged
     if isinstance(effect, SavePast):
         past = effect.past
         seen = past and (
@@ -126,9 +126,9 @@ def unpack(data: bytes) -> list[StoreEffect]:
         elif tag == "node":
             effects.append(SaveNode(StoredNode(*values)))
         elif tag == "replica_set":
-            index, epoch, founder, rows = values
+            index, epoch, founder, rows, unmerged = values
             members = tuple(StoredMember(*row) for row in rows)
-            effects.append(SaveReplicaSet(StoredReplicaSet(index, epoch, founder, members)))
+            effects.append(SaveReplicaSet(StoredReplicaSet(index, epoch, founder, members, unmerged)))
         elif tag == "past":
             seen, kept_since = values
             effects.append(SavePast(None if seen is None else StoredPast(*seen), kept_since))
@@ -220,7 +220,8 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
     for position, member in enumerate(row.members):
         _insert(
             db, "replica_member", key, position, member.node, member.rank, member.state,
-            shifted(member.lost_at, to_wall), member.is_covered, member.is_cleared,
+            shifted(member.lost_at, to_wall), UNMERGED if member.node in row.unmerged else member.is_covered,
+            member.is_cleared,
         )  # fmt: skip
 
 

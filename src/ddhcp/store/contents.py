@@ -18,8 +18,11 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
+from ..primitives.identifiers import NodeIdentity
 from .lease_rows import read_leases
 from .pool_change import BlockKeys
+
+UNMERGED = 2  # in the column is_covered, which otherwise applies only to members that are down
 
 # SQLite stores any type in any column, so each query selects only valid rows. No clock reaches 1e11 seconds.
 _VALID_CLOCK = """
@@ -164,10 +167,13 @@ def _read_peer(row: tuple[Any, ...], to_boot: float) -> StoredPeer:
 
 def _read_replica_sets(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> list[StoredReplicaSet]:
     members: dict[int, list[StoredMember]] = {}
+    unmerged: dict[int, list[NodeIdentity]] = {}
     for key, node, rank, state, lost_at, is_covered, is_cleared in db.execute(_VALID_MEMBERS):
         member = StoredMember(node, rank, state, shifted(lost_at, to_boot), is_covered == 1, is_cleared == 1)
         members.setdefault(key, []).append(member)
+        if is_covered == UNMERGED and node and state != 2:
+            unmerged.setdefault(key, []).append(node)
     return [
-        StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())))
+        StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())), tuple(unmerged.get(key, ())))
         for key, epoch, founder in db.execute(_VALID_REPLICA_SETS)
     ]

@@ -12,8 +12,7 @@ from test_suspend_resume import CLAIM_LIFETIME_S, suspend_and_resume
 from support.virtual_swarm import VirtualSwarm
 
 
-@pytest.mark.parametrize("seed", range(6))  # either set has the greater epoch
-def test_a_stale_founder_that_learns_the_new_members_before_their_leases_does_not_allocate(seed):
+def interrupted_merge(seed):
     swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1), seed=seed)
     swarm.run_for(30)
     founder, address = 0, serve(swarm, range(NODES))[0]
@@ -28,5 +27,22 @@ def test_a_stale_founder_that_learns_the_new_members_before_their_leases_does_no
     swarm.cut = lambda sender, receiver: receiver != founder and (sender in stale) is not (receiver in stale)
     swarm.run_for(0.001)
     swarm.cut = lambda sender, receiver: (sender in stale) is not (receiver in stale)
+    return swarm
+
+
+@pytest.mark.parametrize("seed", range(6))  # either set has the greater epoch
+def test_a_stale_founder_that_learns_the_new_members_before_their_leases_does_not_allocate(seed):
+    swarm = interrupted_merge(seed)
     fill(swarm, range(300, 312), 5)
     assert swarm.duplicates == []
+
+
+def test_a_restart_does_not_end_the_wait_for_the_other_sets_leases():
+    swarm = interrupted_merge(4)
+    swarm.run_for(20)
+    waiting = [(n, x.index) for n, disk in enumerate(swarm.disks) for x in disk.replica_sets.values() if x.unmerged]
+    assert waiting
+    for number, index in waiting:
+        swarm.restart(number)
+        swarm.run_for(20)
+        assert swarm.nodes[number]._components.authority.state(index, swarm.now).reason == "syncing"

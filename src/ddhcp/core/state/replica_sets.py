@@ -57,7 +57,7 @@ class ReplicaSet:
         self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
         self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
         self.newcomers: list[NodeIdentity] = []  # members that have completed no comparison since they joined
-        self.unmerged: list[bytes] = []  # new members that may have another set's leases; implies ``syncing_since``
+        self.unmerged: list[NodeIdentity] = []  # members that may have another set's leases; implies ``syncing_since``
         # Other claimants.
         self.contender = NO_PEER  # a non-member that announced the block while this node did
         self.outsider = NO_PEER  # a node whose claim began after it left the set
@@ -109,7 +109,8 @@ class ReplicaSet:
 
     def stored(self) -> StoredReplicaSet:
         """Return the part of the replica set that is persisted."""
-        return StoredReplicaSet(self.index, self.epoch, self.founder, tuple(self.members.values()))
+        unmerged = tuple(node for node in self.unmerged if self.has_live(node))
+        return StoredReplicaSet(self.index, self.epoch, self.founder, tuple(self.members.values()), unmerged)
 
 
 class ReplicaSets:
@@ -190,6 +191,7 @@ class ReplicaSets:
         replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
         replicas.newcomers = [x.node for x in stored.members if x.node != SELF and x.state == JOINING]
+        replicas.unmerged = list(stored.unmerged)
         self._leases.add_block(stored.index, stored.founder)
         self._index(replicas)
         return replicas
@@ -435,6 +437,7 @@ class ReplicaSets:
     def await_merge(self, replicas: ReplicaSet, nodes: list[NodeIdentity], now: float) -> None:
         """Stop allocating until these live members have compared records or are down, even if they are unreachable."""
         replicas.unmerged += [node for node in nodes if node not in replicas.unmerged]
+        self.save(replicas)
         self.resynchronise(replicas, now)
 
     def fence(self, replicas: ReplicaSet, *, needs_all: bool) -> None:
@@ -448,7 +451,10 @@ class ReplicaSets:
     def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
         """End a block's resynchronisation if the required replicas have answered. Returns when to check again."""
         replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
-        replicas.unmerged = [node for node in replicas.unmerged if node in replicas.uncompared]
+        unmerged = [node for node in replicas.unmerged if node in replicas.uncompared]
+        if unmerged != replicas.unmerged:
+            replicas.unmerged = unmerged
+            self.save(replicas)
         if replicas.syncing_since is None or replicas.is_fenced:
             return math.inf
         is_compared = all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers)
