@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv6Address, IPv6Network
 from typing import Generic, TypeVar
@@ -26,6 +27,14 @@ _SPECIAL = ((0xFE80 << 112, 10, "link-local"), (0xFF << 120, 8, "multicast"), (0
 def is_ipv6(value: object) -> bool:
     """Return whether a TOML value is meant as an IPv6 address, prefix or range, valid or not."""
     return isinstance(value, str) and value.count(":") > 1 and not value.startswith(("hex:", "text:"))
+
+
+def by_family(value: object) -> tuple[list[object], list[object]]:
+    """Split a TOML list, or text with commas or spaces, into its IPv6 items (second) and all others."""
+    items: Sequence[object] = value if isinstance(value, list) else [value]
+    if isinstance(value, str) and is_ipv6(value):
+        items = value.replace(",", " ").split()
+    return [item for item in items if not is_ipv6(item)], [item for item in items if is_ipv6(item)]
 
 
 def read_ipv6(text: str) -> IPv6Address | None:

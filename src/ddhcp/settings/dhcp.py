@@ -13,6 +13,7 @@ from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, Either
 from .durations import LeaseTime, Seconds
 from .option_match import SENT
 from .options import OPTION_NAME, OPTIONS
+from .options6 import OPTION_NAME6, OPTIONS6
 from .setting import Entries, Setting
 from .value_types import BOOLEAN, INTERFACE, Choice, Integer, ListOf, Number, OneOrMore, Text
 
@@ -87,11 +88,22 @@ PREFERRED_LIFETIME: Setting[int | None] = Setting(
     "preferred-lifetime", LeaseTime(), None, "How long a DHCPv6 client uses an address or prefix for new connections",
     "the lease time", example="8h", reloadable=True,
 )  # fmt: skip
+BOOT_URL: Setting[str | None] = Setting(
+    "boot-url", Text("a URL", empty=True), None, "Boot file URL for network boot over IPv6 (DHCPv6 option 59)", "none",
+    example="tftp://[2001:db8:1::2]/boot.efi", reloadable=True,
+)  # fmt: skip
+FORCED6: Setting[tuple[int, ...]] = Setting(
+    "force-options6", ListOf(OPTION_NAME6, MAX_LIST), (),
+    "DHCPv6 options sent even if the client does not request them", example=["domain-search"], reloadable=True,
+)  # fmt: skip
 IPV4_PROFILE: tuple[Setting[object], ...] = (NEXT_SERVER, BOOT_FILE, SERVER_NAME, BROADCAST, V6ONLY_WAIT)
-IPV6_PROFILE: tuple[Setting[object], ...] = (PREFERRED_LIFETIME,)
+IPV6_PROFILE: tuple[Setting[object], ...] = (PREFERRED_LIFETIME, BOOT_URL, FORCED6)
 PROFILE: tuple[Setting[object], ...] = (
     LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED, *IPV4_PROFILE, *IPV6_PROFILE,
 )  # fmt: skip
+OWN_OPTIONS6: Setting[Mapping[int, bytes]] = Setting(
+    "options6", OPTIONS6, {}, "DHCPv6 options that extend or override the global ones", "none", reloadable=True
+)
 OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {}, "DHCP options that extend or override the global ones", "none",
     example={"dns-servers": ["10.0.0.3"]}, reloadable=True,
@@ -101,13 +113,17 @@ _GLOBAL_PROFILE = tuple(setting.within("dhcp") for setting in PROFILE)
 GLOBAL_LEASE_TIME = LEASE_TIME.within("dhcp")
 GLOBAL_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {},
-    "Global DHCP options, by name or code",
+    "Global DHCP options, by name or code. DHCPv6 gets domain-search, and the IPv6 dns-servers and ntp-servers",
     "subnet mask, broadcast address, and this host's router and DNS servers",
     example={
         "routers": ["10.0.0.1"], "dns-servers": ["10.0.0.1", "10.0.0.2"], "domain-name": "mesh.example",
         "routes": ["10.1.0.0/16 via 10.0.0.1"],
     },
     reloadable=True, merges=True,
+)  # fmt: skip
+GLOBAL_OPTIONS6: Setting[Mapping[int, bytes]] = Setting(
+    "options6", OPTIONS6, {}, "Global DHCPv6 options, by name or code", "those that follow from [options]",
+    example={"sol-max-rt": 3600}, reloadable=True,
 )  # fmt: skip
 
 # --- global policy ----------------------------------------------------------------------------------
@@ -217,8 +233,8 @@ LIMITS: dict[str, Setting[float]] = {
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
     SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES,
-    GLOBAL_OPTIONS, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE,
-    *LIMITS.values(),
+    GLOBAL_OPTIONS, GLOBAL_OPTIONS6, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT,
+    MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip
 
 # --- hosts, classes, subnets --------------------------------------------------------------------------
@@ -280,7 +296,7 @@ RESERVATION = Entries(
     "called and its relay port.",
     (
         HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_PREFIX,
-        HOST_HOSTNAME, NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS,
+        HOST_HOSTNAME, NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6,
     ),
     MAX_RESERVATIONS, PROFILE, reloadable=True,
     example={"mac": "02:00:5e:10:00:01", "address": "10.0.0.17", "hostname": "printer", "name": "printer"},
@@ -326,7 +342,7 @@ CLASS = Entries(
     "A client class. All given criteria must match; a list matches if any of its values does.",
     (
         CLASS_NAME, VENDOR_CLASS, USER_CLASS, MAC_PREFIX, CIRCUIT_ID, REMOTE_ID, CLASS_SENDS, ANY_OF, ALL_OF, NONE_OF,
-        CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS,
+        CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6,
     ),
     MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
@@ -365,10 +381,11 @@ SUBNET_INTERFACE: Setting[str | None] = Setting(
 SUBNET = Entries(
     "subnet",
     "An IPv4 or IPv6 network with clients, on a client interface or behind relays. Where several subnets share a link, "
-    "a client gets an address from the first that has one.",
+    "a client gets an address from the first that has one. In an IPv6 subnet, options and force-options name "
+    "DHCPv6 options.",
     (
         SUBNET_NETWORK, NAME, SUBNET_RANGES, PREFIX_POOLS, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
-        SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS,
+        SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS, OWN_OPTIONS6,
     ),
     MAX_SUBNETS, PROFILE, reloadable=True, required=("network",),
     example={

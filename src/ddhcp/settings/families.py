@@ -6,13 +6,21 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
+from ..dhcp.constants import OPT_DOMAIN_NAME
 from . import dhcp
-from .addresses6 import is_ipv6
+from .addresses6 import by_family, is_ipv6
+from .options import code_of, is_option
 from .setting import Setting, Settings
 from .value_types import BadValue
 
 Read = Callable[[Setting[object], object, str], Any]
 """Converts a TOML value to a setting's type. The last argument is the key under which the value was written."""
+
+# In an IPv6 subnet, both spellings mean DHCPv6.
+_AS_DHCP6: Mapping[str, Setting[object]] = {
+    dhcp.OWN_OPTIONS.name: dhcp.OWN_OPTIONS6, dhcp.OWN_OPTIONS6.name: dhcp.OWN_OPTIONS6,
+    dhcp.FORCED.name: dhcp.FORCED6, dhcp.FORCED6.name: dhcp.FORCED6,
+}  # fmt: skip
 
 
 def networks4(settings: Settings) -> list[IPv4Network]:
@@ -25,23 +33,32 @@ def networks6(settings: Settings) -> list[IPv6Network]:
     return [x for each in settings.all_of(dhcp.SUBNET) if isinstance(x := each.get(dhcp.SUBNET_NETWORK), IPv6Network)]
 
 
-def by_family(value: object) -> tuple[list[object], list[object]]:
-    """Split a TOML list, or text with commas or spaces, into its IPv6 items (second) and all others."""
-    items = value if isinstance(value, list) else value.replace(",", " ").split() if is_ipv6(value) else [value]  # type: ignore[attr-defined]
-    return [item for item in items if not is_ipv6(item)], [item for item in items if is_ipv6(item)]
-
-
 def read_fields(fields: Mapping[str, Setting[object]], table: Mapping[str, object], read: Read) -> dict[str, Any]:
     """Convert the TOML table of a reservation, class or subnet, whose keys are all in ``fields``."""
     values: dict[str, Any] = {}
+    is_subnet6 = is_ipv6(table.get(dhcp.SUBNET_NETWORK.name))
     for name, value in table.items():
-        if name == dhcp.HOST_ADDRESS.name and (isinstance(value, list) or is_ipv6(value)):
+        if is_subnet6 and name in _AS_DHCP6:
+            own = read(_AS_DHCP6[name], _without_domain(value, values, read), name)
+            earlier = values.get(_AS_DHCP6[name].name, type(own)())
+            values[_AS_DHCP6[name].name] = earlier | own if isinstance(own, dict) else earlier + own
+        elif name == dhcp.HOST_ADDRESS.name and (isinstance(value, list) or is_ipv6(value)):
             for setting, items in zip((dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6), by_family(value), strict=True):
                 if items:
                     values[setting.name] = read(setting if len(items) == 1 else _SECOND_ADDRESS, items[-1], name)
         else:
             values[name] = read(fields[name], value, name)
     return values
+
+
+def _without_domain(options: object, values: dict[str, Any], read: Read) -> object:
+    """Move ``domain-name`` from an IPv6 subnet's options to ``values``: DHCPv6 lacks it, but host names need it."""
+    if not isinstance(options, dict):
+        return options
+    names = [x for x in options if not x.isdecimal() and is_option(x) and code_of(x) == OPT_DOMAIN_NAME]
+    if names:
+        values[dhcp.OWN_OPTIONS.name] = read(dhcp.OWN_OPTIONS, {x: options[x] for x in names}, dhcp.OWN_OPTIONS.name)
+    return {name: value for name, value in options.items() if name not in names}
 
 
 class _SecondAddress:

@@ -11,6 +11,7 @@ from ..dhcp import FqdnPolicy
 from ..dhcp.constants import OPT_DOMAIN_NAME
 from . import dhcp
 from .durations import Seconds
+from .options import ipv4_part
 from .setting import Problem, Setting, Settings
 from .value_types import BOOLEAN, PATH, BadValue, Choice, OneOrMore, Text, excerpt
 
@@ -152,7 +153,7 @@ def fqdn_policy(settings: Settings) -> FqdnPolicy:
 
 def global_options(settings: Settings) -> Mapping[int, bytes]:
     """Return the DHCP options for all clients, with ``names.domain`` as the default of option 15."""
-    options, domain = settings[dhcp.GLOBAL_OPTIONS], settings[DOMAIN]
+    options, domain = ipv4_part(settings[dhcp.GLOBAL_OPTIONS]), settings[DOMAIN]
     return {OPT_DOMAIN_NAME: domain.removesuffix(".").encode(), **options} if domain else options
 
 

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from ipaddress import IPv6Address
 
 from ..control_protocol import options as control
 from ..control_protocol.options import encode_given
 from ..control_protocol.protocol import LEASE_TIME_OPTION
 from ..core.policy import OWN_OPTIONS
-from ..dhcp import option_code
-from ..dhcp.constants import OPT_SERVER_ID
+from ..dhcp import Kind, kind_of, option_code, option_text
+from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID
+from .addresses6 import by_family, read_ipv6
 from .value_types import BadValue, excerpt
 
 MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
+OPT_NTP = 42
+DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
+IPV6_PART = 0x100  # a table keeps those under the code plus this, so that each family is inherited on its own
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
@@ -23,21 +28,7 @@ class _Options:
     metavar = "OPTION"
 
     def read(self, value: object) -> Mapping[int, bytes]:
-        if not isinstance(value, dict):
-            raise BadValue(f"{excerpt(value)} is not a table of options")
-        options: dict[int, bytes] = {}
-        wrong: list[BadValue] = []
-        for name, given in value.items():
-            try:
-                code, data = _read_option(name, given)
-                if code in options:
-                    raise BadValue("is given twice, by its name and by its code")
-                options[code] = data
-            except BadValue as error:
-                wrong.append(BadValue(str(error), (name,)))
-        if wrong:
-            raise BadValue(str(wrong[0]), wrong[0].path, wrong[1:])
-        return options
+        return read_table(value, _read_option)
 
     def parse(self, text: str) -> Mapping[int, bytes]:
         code, data = parse_option(text)
@@ -66,11 +57,65 @@ class _OptionName:
         return "an option name or code"
 
 
-def _read_option(name: str, given: object) -> tuple[int, bytes]:
+def read_table(value: object, read_option: Callable[[str, object], dict[int, bytes]]) -> dict[int, bytes]:
+    """Convert a TOML table of options. Raises :class:`~.value_types.BadValue` with all of its errors."""
+    if not isinstance(value, dict):
+        raise BadValue(f"{excerpt(value)} is not a table of options")
+    options: dict[int, bytes] = {}
+    wrong: list[BadValue] = []
+    for name, given in value.items():
+        try:
+            found = read_option(name, given)
+            if not options.keys().isdisjoint(found):
+                raise BadValue("is given twice, by its name and by its code")
+            options |= found
+        except BadValue as error:
+            wrong.append(BadValue(str(error), (name,)))
+    if wrong:
+        raise BadValue(str(wrong[0]), wrong[0].path, wrong[1:])
+    return options
+
+
+def _read_option(name: str, given: object) -> dict[int, bytes]:
     code = code_of(name)
     if code in _DERIVED:
         raise BadValue(f"use {_DERIVED[code]} instead")
-    return code, _encoded(code, given)
+    four, six = by_family(given) if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES) else ([], [])
+    if not six:
+        return {code: _encoded(code, given)}
+    if code not in DUAL_STACK:
+        cure = "IPv6 hosts learn their routers from router advertisements" if code == OPT_ROUTER else "use options6"
+        raise BadValue(f"{excerpt(six[0])} is IPv6, but this option is DHCPv4's; {cure}")
+    found = {code: _encoded(code, four)} if four else {}
+    return found | {IPV6_PART | code: _checked(code, b"".join(map(_packed, six)))}
+
+
+def _packed(item: object) -> bytes:
+    address = read_ipv6(str(item))
+    if address is None:
+        raise BadValue(f"{excerpt(item)} is not an IPv6 address; write it as 2001:db8:1::53, without length or zone")
+    return address.packed
+
+
+def ipv6_addresses(value: bytes) -> list[str]:
+    """Format the IPv6 part of an option."""
+    return [str(IPv6Address(value[at : at + 16])) for at in range(0, len(value), 16)]
+
+
+def ipv4_part(options: Mapping[int, bytes]) -> Mapping[int, bytes]:
+    """Return the options of a table that DHCPv4 sends."""
+    return {code: value for code, value in options.items() if code < IPV6_PART} if options else options
+
+
+def option_value(code: int, options: Mapping[int, bytes]) -> str:
+    """Format an option of a table, with the addresses of both families, so that it reads back the same."""
+    own = [option_text(code, options[code])] if options.get(code) else []
+    return ", ".join([*own, *ipv6_addresses(options.get(IPV6_PART | code, b""))])
+
+
+def codes_in(options: Mapping[int, bytes]) -> list[int]:
+    """Return the DHCPv4 codes under which the options of a table were written."""
+    return list(dict.fromkeys(code % IPV6_PART for code in options))
 
 
 def _code(name: str | int) -> int:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from itertools import product
 from typing import TypeVar
@@ -11,19 +12,22 @@ from ..core import policy as core
 from ..core.errors import ConfigError
 from ..core.ipv6.prefix import Prefix, Range6
 from ..core.pool import Pool
-from ..dhcp.constants import OPT_SERVER_ID
-from . import dhcp
+from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
+from . import dhcp, names, options6
 from .addresses import AddressRange
-from .families import networks4
+from .families import networks4, networks6
 from .option_match import conditions
+from .options import IPV6_PART, ipv4_part
 from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
 
 T = TypeVar("T")
 _Result = tuple[core.Policy | None, list[Problem]]
 
+_IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
+    **dict.fromkeys((dhcp.NEXT_SERVER, dhcp.BOOT_FILE, dhcp.SERVER_NAME), "use boot-url"),
 }
 
 
@@ -112,8 +116,7 @@ def _read(settings: Settings) -> _Result:
     reservations = all_of(dhcp.RESERVATION, _BUILT.next_round())
     assigned = {name for host in reservations for name in host.classes}
     classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
-    for_all = _ranges6(settings[dhcp.RANGES])
-    subnets = all_of(dhcp.SUBNET, lambda entry: _subnet6(entry, for_all) if _is_ipv6(entry) else _subnet(entry))
+    subnets = all_of(dhcp.SUBNET, lambda entry: _subnet6(entry, settings) if _is_ipv6(entry) else _subnet(entry))
     problems += _duplicates(settings) + _overlapping(settings) + _unknown_classes(settings)
     problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
     if problems:
@@ -150,7 +153,7 @@ def _read(settings: Settings) -> _Result:
     except ConfigError as error:
         return None, [Problem(str(error), ("dhcp",))]
     has_fixed6 = any(host.address6 or host.prefix6 for host in reservations)
-    if policy.subnets6 or for_all or has_fixed6 or any(each.ranges6 for each in classes):
+    if policy.subnets6 or _ranges6(settings[dhcp.RANGES]) or has_fixed6 or any(each.ranges6 for each in classes):
         from .ipv6_checks import ipv6_problems  # a DHCPv4 server does not load it
 
         problems = ipv6_problems(settings, policy)
@@ -166,10 +169,13 @@ def _of_other_family(subnet: Entry) -> Iterator[Problem]:
     is_ipv6 = _is_ipv6(subnet)
     own, other = ("IPv6", "IPv4") if is_ipv6 else ("IPv4", "IPv6")
     elsewhere = f"move it to an {other} [[subnet]]"
-    for setting in (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else (dhcp.PREFIX_POOLS, *dhcp.IPV6_PROFILE):
+    for setting in (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else _IPV6_ONLY:
         if subnet.has(setting):
             reason = f"has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
             yield Problem(reason, (*subnet.place, setting.name))
+    if any(code >= IPV6_PART for code in subnet.get(dhcp.OWN_OPTIONS)):
+        reason = "has IPv6 servers, unlike this subnet; move them to an IPv6 [[subnet]] or to [options]"
+        yield Problem(reason, (*subnet.place, dhcp.OWN_OPTIONS.name))
     for listing in (dhcp.SUBNET_RANGES, dhcp.SUBNET_RELAYS):
         for each in subnet.get(listing):
             if isinstance(each, Range6 | IPv6Network) != is_ipv6:
@@ -220,8 +226,8 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
     problems: list[Problem] = []
     known = [core.KNOWN]
 
-    def require_names(names: Iterable[str], place: tuple[str | int, ...]) -> None:
-        for name in names:
+    def require_names(given: Iterable[str], place: tuple[str | int, ...]) -> None:
+        for name in given:
             if name not in known:
                 hint = did_you_mean(name, known) or f"; there are {', '.join(known)}"
                 problems.append(Problem(f"no class {name} is defined before this{hint}", place))
@@ -263,7 +269,9 @@ def _overlapping(settings: Settings) -> list[Problem]:
 
 def _profile(entry: Entry) -> core.Profile:
     lease_s = entry.get(dhcp.LEASE_TIME) if entry.has(dhcp.LEASE_TIME) else None
-    return _make_profile(lambda setting: entry.get(setting), lease_s, entry.get(dhcp.OWN_OPTIONS))
+    return _make_profile(
+        lambda setting: entry.get(setting), lease_s, entry.get(dhcp.OWN_OPTIONS), entry.get(dhcp.OWN_OPTIONS6)
+    )
 
 
 def _global_profile(settings: Settings) -> core.Profile:
@@ -275,17 +283,36 @@ def _global_profile(settings: Settings) -> core.Profile:
 
     options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
-    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options)  # validates them together
-    return _make_profile(get, None, {})
+    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options, {})  # validates them together
+    if not networks6(settings):
+        return _make_profile(get, None, {}, {})
+    implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
+    return _make_profile(get, None, {}, implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
 
 
-def _make_profile(get: Callable[..., object], lease_s: int | None, options: object) -> core.Profile:
+def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> dict[int, bytes]:
+    """Return the domain in ``options`` as DHCPv6's search list, as a DHCPv4 client uses it for want of a list."""
+    has_list = options6.OPT_DOMAIN_SEARCH in settings[dhcp.GLOBAL_OPTIONS]
+    if has_list or options6.SEARCH_LIST in settings[dhcp.GLOBAL_OPTIONS6] or OPT_DOMAIN_NAME not in options:
+        return {}
+    return {options6.SEARCH_LIST: options6.search_list(OPT_DOMAIN_NAME, options[OPT_DOMAIN_NAME])}
+
+
+def _make_profile(
+    get: Callable[..., object], lease_s: int | None, options: Mapping[int, bytes], given6: Mapping[int, bytes]
+) -> core.Profile:
     def of(setting: Setting[T]) -> T:
         return get(setting)  # type: ignore[return-value]
 
     next_server, broadcast = of(dhcp.NEXT_SERVER), of(dhcp.BROADCAST)
+    boot_url = of(dhcp.BOOT_URL)
+    if options or boot_url is not None:
+        booting = {options6.BOOT_URL: boot_url.encode()} if boot_url is not None else {}
+        given6 = {**options6.implied_by(options), **booting, **given6} or given6
     return core.Profile(
-        options=options,  # type: ignore[arg-type]
+        options=ipv4_part(options),
+        options6=given6,
+        forced6=frozenset(of(dhcp.FORCED6)),
         forced=frozenset(of(dhcp.FORCED)),
         lease_time_s=lease_s,
         min_lease_s=of(dhcp.MIN_LEASE_TIME),
@@ -363,11 +390,11 @@ def _subnet(entry: Entry) -> core.Subnet:
     )
 
 
-def _subnet6(entry: Entry, for_all: tuple[Range6, ...]) -> core.Subnet6:
-    """Build an IPv6 subnet. Without ranges of its own, it gets those of ``for_all`` that lie in it."""
+def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
+    """Build an IPv6 subnet. Without ranges of its own, it gets the global ones that lie in it."""
     network, is_dynamic = entry.get(dhcp.SUBNET_NETWORK), not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
     assert isinstance(network, IPv6Network)
-    prefix = _prefix(network)
+    prefix, for_all, profile = _prefix(network), _ranges6(settings[dhcp.RANGES]), _profile(entry)
     inherited = tuple(each for each in for_all if is_dynamic and each.first in prefix and each.last in prefix)
     return core.Subnet6(
         network=prefix,
@@ -378,7 +405,7 @@ def _subnet6(entry: Entry, for_all: tuple[Range6, ...]) -> core.Subnet6:
         is_dynamic=is_dynamic,
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
-        profile=_profile(entry),
+        profile=replace(profile, options6={**_default_search_list(settings, profile.options), **profile.options6}),
     )
 
 

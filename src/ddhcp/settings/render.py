@@ -5,13 +5,16 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from ..core.clients.subnets.network_options import DEFAULT
 from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
-from ..dhcp import OPTIONS, option_aliases, option_name, option_text
+from ..dhcp import OPTIONS, option_aliases, option_name
 from . import dhcp
 from .addresses6 import PrefixPool
+from .options import codes_in, option_value
+from .options6 import options6_table
 from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
 from .setting import Entries, Setting, Settings
 from .value_types import toml, toml_key
@@ -178,7 +181,6 @@ def effective(settings: Settings, networks: Iterable[NetworkView] = ()) -> str:
 def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Iterator[str]:
     for table in TABLES:
         own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
-        whole = next((setting for setting in SETTINGS if setting.key == table), None)
         if table:
             yield ""
             yield f"[{table}]"
@@ -188,11 +190,15 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
                 yield f"#{setting.name} =  # {default_of(setting)}"
             else:
                 yield f"{setting.name} = {toml(to_toml_value(value))}  # {_one_line(settings.source(setting))}"
-        if whole is not None:
-            for code, value in settings[dhcp.GLOBAL_OPTIONS].items():
+        if table == dhcp.GLOBAL_OPTIONS.key:
+            options = settings[dhcp.GLOBAL_OPTIONS]
+            for code in codes_in(options):
                 source = _one_line(settings.option_source(code))
-                yield f"{_option_key(code)} = {toml(_option_value(code, value))}  # {source}"
+                yield f"{_option_key(code)} = {toml(option_value(code, options))}  # {source}"
             yield from _defaults(networks)
+        elif table == dhcp.GLOBAL_OPTIONS6.key:
+            for name, given in options6_table(settings[dhcp.GLOBAL_OPTIONS6]).items():
+                yield f"{name} = {toml(given)}  # {_one_line(settings.source(dhcp.GLOBAL_OPTIONS6))}"
     for entries in ENTRIES:
         for entry in settings.all_of(entries):
             yield ""
@@ -205,7 +211,7 @@ def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
     for each in networks:
         for code, option in each.options.items():
             if option.because.startswith(DEFAULT):
-                value = toml(_option_value(code, option.value))
+                value = toml(option_value(code, {code: option.value}))
                 because = option.because.removeprefix(DEFAULT)
                 yield f"#{_option_key(code)} = {value}  # default on {_one_line(each.interface)}: {because}"
 
@@ -215,9 +221,12 @@ def _one_line(source: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in source)
 
 
-def to_toml_table(values: Mapping[str, object]) -> dict[str, object]:
+def to_toml_table(values: Mapping[str, Any]) -> dict[str, object]:
     """Convert the values of a reservation, class or subnet to a TOML table that reads back the same."""
-    table = {name: to_toml_value(value) for name, value in values.items()}
+    table = {
+        name: options6_table(value) if name == dhcp.OWN_OPTIONS6.name else to_toml_value(value)
+        for name, value in values.items()
+    }
     if address6 := table.pop(dhcp.HOST_ADDRESS6.name, None):
         address = table.get(dhcp.HOST_ADDRESS.name)
         table[dhcp.HOST_ADDRESS.name] = [address, address6] if address else address6
@@ -241,12 +250,8 @@ def to_toml_value(value: object) -> object:
 
 
 def _options(options: Mapping[int, bytes]) -> dict[str, object]:
-    return {_option_key(code): _option_value(code, value) for code, value in options.items()}
+    return {_option_key(code): option_value(code, options) for code in codes_in(options)}
 
 
 def _option_key(code: int) -> str:
     return option_name(code) if code in OPTIONS else str(code)
-
-
-def _option_value(code: int, value: bytes) -> str:
-    return option_text(code, value) if value else ""

@@ -397,6 +397,7 @@ TABLES = {
     "process": "Daemonizing and privileges.",
     "log": "Log level, format and destination.",
     "options": "DHCP options for every client.",
+    "options6": "DHCPv6 options for every client.",
 }
 
 SETTINGS: tuple[Setting[object], ...] = (

@@ -1,0 +1,120 @@
+"""Value types for DHCPv6 options, and the DHCPv6 options that follow from DHCPv4's.
+
+:mod:`ddhcp.dhcp6` is imported on demand, since a DHCPv4 server does not load it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from ..core.policy import OWN_OPTIONS6
+from ..dhcp import encode_option, format_option
+from ..dhcp.constants import OPT_DNS
+from .options import IPV6_PART, OPT_NTP, ipv6_addresses, read_table
+from .value_types import BadValue, excerpt
+
+OPT_DOMAIN_SEARCH: Final = 119
+DNS_SERVERS: Final = 23
+SEARCH_LIST: Final = 24
+BOOT_URL: Final = 59
+_SNTP_SERVERS: Final = 31  # deprecated by RFC 5908, but the only one that many clients request
+_NTP_SERVERS: Final = 56
+
+
+def code6_of(name: str | int) -> int:
+    """Return the code of a configurable DHCPv6 option given by name or number. Raises BadValue."""
+    from ..dhcp6.options import option_code
+
+    try:
+        code = option_code(name)
+    except ValueError as error:
+        raise BadValue(str(error)) from None
+    if code in OWN_OPTIONS6:
+        raise BadValue(f"DHCPv6 option {code} is set by the server itself; leave it out")
+    return code
+
+
+def _read_option(name: str, given: object) -> dict[int, bytes]:
+    from ..dhcp6.options import encode_option
+
+    code = code6_of(name)
+    try:
+        return {code: b"" if given in ("", []) or given is False else encode_option(code, given)}
+    except ValueError as error:
+        raise BadValue(str(error)) from None
+
+
+class _Options6:
+    """Setting type for a table of DHCPv6 options, keyed by name or code."""
+
+    metavar = "OPTION"
+
+    def read(self, value: object) -> Mapping[int, bytes]:
+        return read_table(value, _read_option)
+
+    parse = read
+
+    def describe(self) -> str:
+        return "a table of DHCPv6 option names and values"
+
+
+class _OptionName6:
+    """Setting type for a DHCPv6 option's name or number, converted to its code."""
+
+    metavar = "OPTION"
+
+    def read(self, value: object) -> int:
+        if isinstance(value, bool) or not isinstance(value, int | str):
+            raise BadValue(f"{excerpt(value)} is not the name of an option")
+        return code6_of(value)
+
+    parse = read
+
+    def describe(self) -> str:
+        return "a DHCPv6 option name or code"
+
+
+def option6_key(code: int) -> str:
+    """Return the TOML key of a DHCPv6 option."""
+    from ..dhcp6.options import OPTIONS
+
+    return OPTIONS[code].name if code in OPTIONS else str(code)
+
+
+def options6_table(options: Mapping[int, bytes]) -> dict[str, object]:
+    """Convert DHCPv6 options to a TOML table that reads back the same."""
+    if not options:
+        return {}
+    from ..dhcp6.options import option_text
+
+    return {option6_key(code): option_text(code, value) if value else "" for code, value in options.items()}
+
+
+def search_list(code: int, value: bytes) -> bytes:
+    """Convert DHCPv4's domain name or search list to DHCPv6's list, which has no compression (RFC 8415 10).
+
+    The result is empty if the value is no list of domain names.
+    """
+    try:
+        names = format_option(code, value).replace(",", " ").split() if value else []
+        return b"".join(encode_option(OPT_DOMAIN_SEARCH, name) for name in names)
+    except ValueError:
+        return b""
+
+
+def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
+    """Return the DHCPv6 options for the IPv6 DNS and NTP servers and the search list in a table of DHCPv4 options."""
+    found = {}
+    if servers := options.get(IPV6_PART | OPT_DNS):
+        found[DNS_SERVERS] = servers
+    if servers := options.get(IPV6_PART | OPT_NTP):
+        found[_SNTP_SERVERS] = servers
+        found |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers))
+    if OPT_DOMAIN_SEARCH in options:
+        found[SEARCH_LIST] = search_list(OPT_DOMAIN_SEARCH, options[OPT_DOMAIN_SEARCH])
+    return found
+
+
+OPTIONS6 = _Options6()
+OPTION_NAME6 = _OptionName6()
