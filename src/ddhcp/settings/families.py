@@ -51,11 +51,16 @@ def read_fields(fields: Mapping[str, Setting[object]], table: Mapping[str, objec
     return values
 
 
+def names_domain(option: str) -> bool:
+    """Return whether a key of an IPv6 subnet's options is ``domain-name``."""
+    return not option.isdecimal() and is_option(option) and code_of(option) == OPT_DOMAIN_NAME
+
+
 def _without_domain(options: object, values: dict[str, Any], read: Read) -> object:
     """Move ``domain-name`` from an IPv6 subnet's options to ``values``: DHCPv6 lacks it, but host names need it."""
     if not isinstance(options, dict):
         return options
-    names = [x for x in options if not x.isdecimal() and is_option(x) and code_of(x) == OPT_DOMAIN_NAME]
+    names = [x for x in options if names_domain(x)]
     if names:
         values[dhcp.OWN_OPTIONS.name] = read(dhcp.OWN_OPTIONS, {x: options[x] for x in names}, dhcp.OWN_OPTIONS.name)
     return {name: value for name, value in options.items() if name not in names}

@@ -11,7 +11,7 @@ from ..core.ipv6.slot_plan import SlotPlan
 from ..core.ipv6.slots import slot_of
 from ..core.policy import Policy
 from . import dhcp
-from .setting import Entry, Problem, Settings
+from .setting import Entry, Ipv6Problem, Problem, Settings
 
 Place = tuple[str | int, ...]
 
@@ -81,18 +81,18 @@ def _overlapping(spans: Iterable[_Span]) -> Iterator[Problem]:
     for pair in _overlaps(spans):
         earlier, later = sorted(pair, key=lambda each: each.place)
         clash = "is already used by" if earlier.text == later.text else f"overlaps {earlier.text} of"
-        yield Problem(f"{later.text} {clash} {_owner(earlier)}; change or remove one of them", later.place)
+        yield Ipv6Problem(f"{later.text} {clash} {_owner(earlier)}; change or remove one of them", later.place)
 
 
 def _outside_subnets(spans: Iterable[_Span], plan: SlotPlan) -> Iterator[Problem]:
     for span in spans:
         number = plan.subnet_at(span.first)
         if number is None:
-            yield Problem(f"{span.text} is in no subnet; correct it or add a [[subnet]]", span.place)
+            yield Ipv6Problem(f"{span.text} is in no subnet; correct it or add a [[subnet]]", span.place)
         elif span.last not in (network := plan.subnets[number].network):
-            yield Problem(f"{span.text} reaches beyond subnet {network}; end it inside", span.place)
+            yield Ipv6Problem(f"{span.text} reaches beyond subnet {network}; end it inside", span.place)
         elif span.last == network.first:
-            yield Problem(f"{span.text} is the anycast address of the routers in {network}; choose another", span.place)
+            yield Ipv6Problem(f"{span.text} is the routers' anycast address in {network}; choose another", span.place)
 
 
 def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], plan: SlotPlan) -> Iterator[Problem]:
@@ -100,13 +100,13 @@ def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], p
     cure = "a delegated prefix is routed to its client, so choose one outside all subnets"
     for pool in pools:
         if (number := plan.subnet_at(pool.first)) is not None and pool.last in plan.subnets[number].network:
-            yield Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {cure}", pool.place)
+            yield Ipv6Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {cure}", pool.place)
     for pair in _overlaps([*subnets, *prefixes]):
         reserved, subnet = sorted(pair, key=lambda each: each.place)
         if reserved.place[0] != subnet.place[0]:
-            yield Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
+            yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
     if not subnets:
-        yield from (Problem(f"{x.text} needs an IPv6 [[subnet]] for its client's link", x.place) for x in prefixes)
+        yield from (Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes)
 
 
 def _sharing_slots(reserved: Iterable[_Span]) -> Iterator[Problem]:
@@ -116,4 +116,4 @@ def _sharing_slots(reserved: Iterable[_Span]) -> Iterator[Problem]:
         other = taken.setdefault(slot_of(span.first, length), span)
         if other is not span:
             reason = f"{span.text} happens to need the same place in the lease table as {other.text} of {_owner(other)}"
-            yield Problem(f"{reason}; choose another {'address' if length == BITS else 'prefix'}", span.place)
+            yield Ipv6Problem(f"{reason}; choose another {'address' if length == BITS else 'prefix'}", span.place)

@@ -9,7 +9,8 @@ from ..control_protocol import options as control
 from ..control_protocol.options import encode_given
 from ..control_protocol.protocol import LEASE_TIME_OPTION
 from ..core.policy import OWN_OPTIONS
-from ..dhcp import Kind, kind_of, option_code, option_text
+from ..dhcp import OPTIONS as DEFINITIONS
+from ..dhcp import Kind, option_code, option_text
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID
 from .addresses6 import by_family, read_ipv6
 from .value_types import BadValue, excerpt
@@ -80,7 +81,8 @@ def _read_option(name: str, given: object) -> dict[int, bytes]:
     code = code_of(name)
     if code in _DERIVED:
         raise BadValue(f"use {_DERIVED[code]} instead")
-    four, six = by_family(given) if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES) else ([], [])
+    takes_addresses = code in DEFINITIONS and DEFINITIONS[code].kind in (Kind.ADDRESS, Kind.ADDRESSES)
+    four, six = by_family(given) if takes_addresses else ([], [])
     if not six:
         return {code: _encoded(code, given)}
     if code not in DUAL_STACK:

@@ -174,6 +174,10 @@ class Problem(Exception):
         self.place = place
 
 
+class Ipv6Problem(Problem):
+    """An error in the IPv6 part of a key or table, without which the rest would be valid."""
+
+
 def problems_of(error: BadValue, place: tuple[str | int, ...]) -> list[Problem]:
     """Convert the errors in the setting at TOML path ``place`` to configuration problems."""
     return [Problem(str(each), (*place, *each.path)) for each in (error, *error.others)]

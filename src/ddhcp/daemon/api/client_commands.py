@@ -56,7 +56,7 @@ class ClientCommands:
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
         device_name = "" if host.name else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
-        if host.address is not None:
+        if isinstance(host.address, IPv4Address):
             address = int(host.address)
             taken = next((each for each in self._node.reservations() if each.address == address), None)
             if taken is not None and {host.mac, old_mac}.isdisjoint(taken.hardware_addresses):
@@ -65,7 +65,7 @@ class ClientCommands:
 
         def make(shared: RecordMap) -> Changes:
             is_empty = host.address is None and not host.name
-            if is_empty and (host.replaces or (old_mac or host.mac) not in edits.reservations_by_mac(shared.values)):
+            if is_empty and (host.replaces or not edits.unreserve(shared.values, old_mac or host.mac, None)):
                 raise RequestError('give an "address" or a "name" to reserve')
             return {**edits.reserve(shared.values, [host])[0], **labels.remember(shared, host.mac, device_name)}
 

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 from itertools import islice
 from typing import Any, Final
 
 from ...control_protocol.protocol import MAX_REQUEST
 from ...core import Node
 from ...dhcp import option_text
+from ...dhcp.constants import OPT_DNS
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, dhcp
-from ...settings.addresses import NETWORK, AddressRange
+from ...settings.options import ipv6_addresses
+from ...settings.options6 import DNS_SERVERS
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
 from ..runtime.deferred import Deferred, settled
 from ..shared_config import change_log, document, edits, entries
 from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
-from ..shared_config.records import CONFLICT, Changes, Record, RecordMap, is_entry
+from ..shared_config.records import CONFLICT, IPV6, Changes, Record, RecordMap, is_entry
 from .arguments import (
     MAX_NUMBER,
     MAX_SEARCH,
@@ -39,6 +41,7 @@ CONFIRM_BULK_S: Final = 60.0
 MAX_LISTED: Final = 1000  # changes, conflicts or inactive entries in one reply
 MAX_PREVIEWED: Final = 10  # changed entries per version in the change log
 _MAX_SOURCE: Final = 4096
+_HOSTS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
 
 
 class ConfigCommands:
@@ -219,7 +222,7 @@ class ConfigCommands:
         manager, found = self.manager, []
         if manager.save_error:
             found.append(Problem("config-not-saved", WARNING, f"This node {manager.save_error}."))
-        hosts = {key: why for key, why in manager.inactive().items() if key.startswith(entries.RESERVATION)}
+        hosts = {key: why for key, why in manager.inactive().items() if key.startswith(_HOSTS)}
         others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
         conflicts = {
             winner.key: f"the edit on {loser.author_name} lost to the one on {winner.author_name}"
@@ -240,13 +243,14 @@ class ConfigCommands:
 
     def subnet_settings(self, arguments: Arguments) -> Answer:
         """Return a subnet's ranges, routers, DNS servers and lease time, and which are set in the local file."""
-        network, current = NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH)), self.manager.effective
+        network = dhcp.ANY_NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
+        current = self.manager.effective
         local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
         return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}
 
     def set_subnet(self, arguments: Arguments) -> Deferred[Answer]:
         """Change the ranges, routers, DNS servers or lease time of a subnet."""
-        network = NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
+        network = dhcp.ANY_NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
         given = {name: arguments[name] for name in edits.SUBNET_FIELDS if arguments.get(name) is not None}
         if not given:
             raise RequestError(f"give at least one of {', '.join(edits.SUBNET_FIELDS)}")
@@ -263,7 +267,7 @@ class ConfigCommands:
         return self.change(lambda shared: edits.set_subnet(shared.values, network, given), arguments)
 
 
-def _subnet(settings: Settings, network: IPv4Network) -> Mapping[str, Any]:
+def _subnet(settings: Settings, network: IPv4Network | IPv6Network) -> Mapping[str, Any]:
     return next((each.values for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_NETWORK) == network), {})
 
 
@@ -273,6 +277,8 @@ def _subnet_fields(values: Mapping[str, Any]) -> Answer:
         value = values.get(name or "", ())
         if code and (option := values.get(dhcp.OWN_OPTIONS.name, {}).get(code)):
             value = option_text(code, option).replace(",", " ").split()
+        elif code == OPT_DNS:
+            value = ipv6_addresses(values.get(dhcp.OWN_OPTIONS6.name, {}).get(DNS_SERVERS, b""))
         fields[field] = _lease_time(value) if name == dhcp.LEASE_TIME.name else [str(each) for each in value]
     return fields
 
@@ -288,14 +294,15 @@ def _lease_time(seconds: int) -> str | None:
 def _adds_ranges(difference: Difference) -> bool:
     """Return whether a change sets a range that lies in none of those that it replaces."""
     old, new = ({each for key, values in difference.items() for each in _ranges(key, values[side])} for side in (0, 1))
-    return any(not any(x.first <= each.first and each.last <= x.last for x in old) for each in new - old)
+    return any(not any(x[0] <= first and last <= x[1] for x in old) for first, last in new - old)
 
 
-def _ranges(key: str, value: str | None) -> tuple[AddressRange, ...]:
-    if key == dhcp.RANGES.key:
-        return tuple(entries.try_parse(key, value) or ())
-    fields = entries.try_parse(key, value) if key.partition(" ")[0] in (dhcp.SUBNET.name, dhcp.CLASS.name) else None
-    return tuple((fields or {}).get(dhcp.SUBNET_RANGES.name, ()))
+def _ranges(key: str, value: str | None) -> list[tuple[int, int]]:
+    subject = key.removeprefix(IPV6)
+    found = entries.try_parse(key, value) if subject == dhcp.RANGES.key else None
+    if subject.partition(" ")[0] in (dhcp.SUBNET.name, dhcp.CLASS.name):
+        found = (entries.try_parse(key, value) or {}).get(dhcp.SUBNET_RANGES.name)
+    return [(int(each.first), int(each.last)) for each in found or ()]
 
 
 def _as_request_error(error: Exception) -> Exception:
@@ -305,7 +312,7 @@ def _as_request_error(error: Exception) -> Exception:
 
 
 def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
-    keys = sorted(difference, key=lambda key: (key.startswith((entries.RESERVATION, entries.DENY)), key))
+    keys = sorted(difference, key=lambda key: (key.startswith((*_HOSTS, entries.DENY)), key))
     added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
     return {
         "changes": [

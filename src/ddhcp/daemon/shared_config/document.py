@@ -12,14 +12,17 @@ from ...console.errors import StartError
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
 from ...settings.options import code_of
-from ...settings.render import to_toml_value
+from ...settings.options6 import code6_of, option6_key, options6_table
+from ...settings.render import to_toml_table, to_toml_value
 from ...settings.toml_syntax import decode
 from ...settings.value_types import toml, toml_key
-from .entries import DENY, FIELDS, OPTION, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
+from . import dual_stack
+from .entries import DENY, FIELDS, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
 from .records import ORDER, Values
 
+_Convert = Callable[[Any], object]  # from a setting's value to TOML
 _INACTIVE = "# Not in force on this node, which apply accepts: "
-_LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.DENY.key)  # settings with one entry per item
+_LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key)  # settings with one entry per item
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,19 +49,19 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     for key in ignored:
         del settings.given[key]
     for name, tables in settings.entries.items():
-        fields = {field for entry in tables for field in entry.values}
+        fields = {field for entry in tables for field in entry.values} - {dhcp.HOST_ADDRESS6.name}
         ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
     if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:
         ignored.append(option_key(OPT_SERVER_ID))
     root = tomllib.loads(decode(text.encode()))
 
-    def as_written(place: tuple[str | int, ...], parsed: object) -> object:
+    def as_written(place: tuple[str | int, ...], parsed: Any, convert: _Convert) -> object:
         value: Any = root
         try:
             for part in place:
                 value = value[part]
-        except KeyError:  # derived from other keys, or given under an alias
-            return to_toml_value(parsed)
+        except KeyError:
+            return convert(parsed)
         return value
 
     values = _values(settings, as_written)
@@ -73,28 +76,35 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
 
 def values_of(settings: Settings) -> Values:
     """Extract the part of the parsed settings that all nodes share."""
-    return _values(settings, lambda place, parsed: to_toml_value(parsed))
+    return _values(settings, lambda place, parsed, convert: convert(parsed))
 
 
-def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], object], Any]) -> Values:
-    found = {key: raw(each.place, settings[each]) for key, each in SCALARS.items() if settings.is_given(each)}
-    options = raw(dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS])
+def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], Any, _Convert], Any]) -> Values:
+    found = {key: raw(x.place, settings[x], to_toml_value) for key, x in SCALARS.items() if settings.is_given(x)}
+    options = raw(dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS], to_toml_value)
     found |= {option_key(code_of(name)): value for name, value in options.items() if code_of(name) != OPT_SERVER_ID}
+    options6 = raw(dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6], options6_table)
+    found |= {OPTION6 + option6_key(code6_of(name)): value for name, value in options6.items()}
     found |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
     for name, table in TABLES.items():
         keys = []
         for entry in settings.all_of(table):
             keys.append(unused_key(table_key(table, entry), found))
-            found[keys[-1]] = {k: raw((*entry.place, k), v) for k, v in entry.values.items() if k in FIELDS[name]}
+            found[keys[-1]] = {
+                k: v for k, v in raw(entry.place, entry.values, to_toml_table).items() if k in FIELDS[name]
+            }
         if table is not dhcp.RESERVATION and keys != sorted(keys):
             found[ORDER + name] = keys
-    return {key: json.dumps(value) for key, value in found.items()}
+    parts = dual_stack.split({key: json.dumps(value) for key, value in found.items()})
+    return {key: value for key, value in parts.items() if value is not None}
 
 
 def write(values: Values) -> str:
     """Format shared configuration entries as a TOML file that :func:`read` turns back into the same entries."""
+    values = dual_stack.join_text(values)
     sections: dict[str, dict[str, object]] = {"": {}}
-    for key in (*(key for key in SCALARS if key in values), *sorted(key for key in values if key.startswith(OPTION))):
+    options = sorted(key for key in values if key.startswith((OPTION, OPTION6)))
+    for key in (*(key for key in SCALARS if key in values), *options):
         section, _, name = key.rpartition(".")
         sections.setdefault(section, {})[name] = json.loads(values[key])
     if denied := sorted(key.removeprefix(DENY) for key in values if key.startswith(DENY)):

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any
 
 from ...dhcp import OPTIONS
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
 from ...settings import dhcp, schema
+from ...settings.families import names_domain
 from ...settings.options import code_of, is_option
+from ...settings.options6 import DNS_SERVERS, code6_of, option6_key
 from ...settings.value_types import did_you_mean, excerpt
-from .entries import DENY, OPTION, RESERVATION, SCALARS, option_key, try_parse, unused_key
-from .records import Changes, RecordMap, Values, is_entry
+from . import dual_stack
+from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, option_key, try_parse, unused_key
+from .records import IPV6, Changes, RecordMap, Values, is_entry
+
+Reserved = IPv4Address | IPv6Address | IPv6Network
 
 # Subnet fields of the API: the key in [[subnet]], and the option that can say the same.
 SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
@@ -28,13 +34,17 @@ SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
 
 @dataclass(frozen=True, slots=True)
 class HostEdit:
-    """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set."""
+    """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
+
+    ``mac`` is a DUID if ``is_duid``. ``address`` replaces only that of its kind: IPv4, IPv6 or prefix.
+    """
 
     mac: bytes
-    address: IPv4Address | None
+    address: Reserved | None
     name: str
     replaces: bool = False
     old_mac: bytes | None = None
+    is_duid: bool = False
 
 
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
@@ -43,7 +53,8 @@ def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     Reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
     ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
     """
-    kept = () if prune else tuple(p for p in (RESERVATION, DENY) if not any(key.startswith(p) for key in wanted))
+    lists = () if prune else ((RESERVATION, IPV6 + RESERVATION), (DENY,))
+    kept = [prefix for each in lists if not any(key.startswith(each) for key in wanted) for prefix in each]
     return {**{key: None for key in current if not key.startswith((*kept, schema.HISTORY.key))}, **wanted}
 
 
@@ -59,13 +70,15 @@ def set_values(values: Mapping[str, object]) -> Changes:
     for given, value in values.items():
         name = given.strip().lower().replace("_", "-")
         key, option = short.get(name, name), name.removeprefix(OPTION)
-        if key not in SCALARS:
+        if key.startswith(OPTION6):
+            key = OPTION6 + option6_key(code6_of(key.removeprefix(OPTION6)))
+        elif key not in SCALARS:
             if not is_option(option):
                 hint = did_you_mean(name, [*short, *(info.name for info in OPTIONS.values())])
                 raise ValueError(f"{excerpt(given)} is neither a shared setting nor a DHCP option{hint}")
             key = option_key(code_of(option))
         changes[key] = None if value is None else json.dumps(value)
-    return changes
+    return dual_stack.split(changes)
 
 
 def rollback(shared: RecordMap) -> Changes:
@@ -80,62 +93,115 @@ def rollback(shared: RecordMap) -> Changes:
     }
 
 
-def reservations_by_mac(values: Values) -> dict[bytes, list[str]]:
-    """Index the configuration keys of the shared reservations by MAC address."""
+def reservations(current: Values) -> Values:
+    """Return the valid shared reservations, each with its IPv4 and IPv6 parts joined."""
+    prefixes = (RESERVATION, IPV6 + RESERVATION)
+    valid = {key: value for key, value in current.items() if key.startswith(prefixes) and try_parse(key, value)}
+    return dual_stack.join_text(valid)
+
+
+def reservations_by_device(hosts: Values) -> dict[bytes, list[str]]:
+    """Index the configuration keys of :func:`reservations` by MAC address and DUID."""
     index: dict[bytes, list[str]] = {}
-    for key in sorted(key for key in values if key.startswith(RESERVATION)):
-        for mac in (try_parse(key, values[key]) or {}).get(dhcp.HOST_MAC.name, ()):
-            index.setdefault(mac, []).append(key)
+    for key in sorted(hosts):
+        fields = try_parse(key, hosts[key]) or {}
+        for device in (*fields.get(dhcp.HOST_MAC.name, ()), *fields.get(dhcp.HOST_DUID.name, ())):
+            index.setdefault(device, []).append(key)
     return index
 
 
-def unreserve(current: Values, mac: bytes, address: IPv4Address | None) -> Changes:
-    """Remove a device's reservation of ``address``, or all of its reservations."""
-    keys = reservations_by_mac(current).get(mac, ())
-    return {key: None for key in keys if address in (None, try_parse(key, current[key]).get("address"))}
+def unreserve(current: Values, device: bytes, address: Reserved | None) -> Changes:
+    """Remove all reservations of a MAC address or DUID, or only that of ``address``, keeping its other addresses."""
+    hosts = reservations(current)
+    changes: dict[str, str | None] = {}
+    for key in reservations_by_device(hosts).get(device, ()):
+        reserved = _reserved(try_parse(key, hosts[key]))
+        if address is None or address in reserved:
+            others = [each for each in reserved if address not in (None, each)]
+            changes[key] = json.dumps(_with_reserved(json.loads(hosts[key]), others)) if others else None
+    return dual_stack.split(changes)
 
 
 def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[str]]:
     """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host."""
-    index, values = reservations_by_mac(current), dict(current)
+    values = dict(reservations(current))
+    index, taken = reservations_by_device(values), {**current, **values}
     changes: dict[str, str | None] = {}
     keys = []
+    given: set[tuple[str, type]] = set()  # a second address of one kind is for another subnet
     for host in hosts:
-        candidates = [key for key in index.get(host.old_mac or host.mac, ()) if key not in changes]
-        key = _closest(current, candidates, host.address)
-        fields: dict[str, Any] = json.loads(current[key]) if key else {"mac": host.mac.hex(":")}
-        if key and host.old_mac not in (None, host.mac):
-            macs = try_parse(key, current[key])["mac"]
-            fields["mac"] = [(host.mac if mac == host.old_mac else mac).hex(":") for mac in macs]
+        kind, device = type(host.address), host.old_mac or host.mac
+        key = _closest(values, [key for key in index.get(device, ()) if (key, kind) not in given], host.address)
+        field = dhcp.HOST_DUID.name if host.is_duid else dhcp.HOST_MAC.name
+        fields: dict[str, Any] = json.loads(values[key]) if key else {field: host.mac.hex(":")}
+        reserved = _reserved(try_parse(key, values[key])) if key else []
+        if key and device != host.mac:
+            macs = try_parse(key, values[key])["mac"]
+            fields["mac"] = [(host.mac if mac == device else mac).hex(":") for mac in macs]
             changes[key], key = None, None
-        for name, value in (("address", host.address), ("hostname", host.name)):
-            if value:
-                fields[name] = str(value)
-            elif host.replaces:
-                fields.pop(name, None)
-        key = key or unused_key(RESERVATION + host.mac.hex(":"), values)
-        changes[key] = values[key] = json.dumps(fields)
+            index[device] = [each for each in index[device] if changes.get(each, "") is not None]
+        if host.address is not None or host.replaces:
+            replaced = IPv4Address if host.address is None else kind
+            others = [each for each in reserved if not isinstance(each, replaced)]
+            fields = _with_reserved(fields, others if host.address is None else [*others, host.address])
+        if host.name:
+            fields["hostname"] = host.name
+        elif host.replaces:
+            fields.pop("hostname", None)
+        if key is None:
+            key = unused_key(RESERVATION + host.mac.hex(":"), taken)
+            index.setdefault(host.mac, []).append(key)
+        changes[key] = values[key] = taken[key] = json.dumps(fields)
+        given.add((key, kind))
         keys.append(key)
-    return changes, keys
+    return dual_stack.split(changes), keys
 
 
-def _closest(values: Values, keys: Sequence[str], address: IPv4Address | None) -> str | None:
+def _reserved(fields: Mapping[str, Any]) -> list[Reserved]:
+    return [fields[x.name] for x in (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX) if x.name in fields]
+
+
+def _with_reserved(fields: dict[str, Any], reserved: Sequence[Reserved]) -> dict[str, Any]:
+    """Return a reservation's TOML table with exactly these addresses and this prefix."""
+    addresses = [str(x) for x in sorted(reserved, key=lambda x: x.version) if not isinstance(x, IPv6Network)]
+    prefix = next((str(each) for each in reserved if isinstance(each, IPv6Network)), None)
+    given = {dhcp.HOST_ADDRESS.name: addresses[0] if len(addresses) == 1 else addresses, dhcp.HOST_PREFIX.name: prefix}
+    return {name: value for name, value in (fields | given).items() if value or name not in given}
+
+
+def _closest(values: Values, keys: Sequence[str], address: Reserved | None) -> str | None:
     """Of a host's reservations in several subnets, pick the one with the longest prefix in common with ``address``."""
-    wanted = int(address or 0)
-    return min(keys, key=lambda key: int(try_parse(key, values[key]).get("address", 0)) ^ wanted, default=None)
+    wanted = IPv4Address(0) if address is None else address
+
+    def distance(key: str) -> float:
+        alike = [each for each in _reserved(try_parse(key, values[key])) if isinstance(each, type(wanted))]
+        return _number(alike[0]) ^ _number(wanted) if alike else math.inf
+
+    return min(keys, key=distance, default=None)
 
 
-def set_subnet(current: Values, network: IPv4Network, given: Mapping[str, object]) -> Changes:
+def _number(reserved: Reserved) -> int:
+    return int(reserved.network_address if isinstance(reserved, IPv6Network) else reserved)
+
+
+def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mapping[str, object]) -> Changes:
     """Change some :data:`SUBNET_FIELDS` of a subnet, creating it if necessary. An empty value restores the default."""
     key = f"{dhcp.SUBNET.name} {network}"
     fields: dict[str, Any] = json.loads(current[key]) if key in current else {"network": str(network)}
-    options = fields.pop("options", {})
+    options = fields.pop("options", {}) | fields.pop("options6", {})  # which are the same in an IPv6 subnet
     for field, value in given.items():
         name, code = SUBNET_FIELDS[field]
-        options = {option: each for option, each in options.items() if code_of(option) != code}
+        options = {option: each for option, each in options.items() if not _is_same(option, code, network)}
         target, name = (fields, name) if name else (options, field.replace("_", "-"))
         if value in ("", []):
             target.pop(name, None)
         else:
             target[name] = value
     return {key: json.dumps(fields | ({"options": options} if options else {}))}
+
+
+def _is_same(option: str, code: int | None, network: IPv4Network | IPv6Network) -> bool:
+    """Whether a key of a subnet's options says what the DHCPv4 option ``code`` would."""
+    if network.version == 4:
+        return code_of(option) == code
+    return code == OPT_DNS and not names_domain(option) and code6_of(option) == DNS_SERVERS

@@ -1,7 +1,8 @@
 """The keys and values of the shared configuration, derived from the settings schema.
 
 Keys read as an operator would name them: ``dhcp.lease-time``, ``options.routers``, ``deny MAC``, ``subnet NETWORK``,
-``class NAME``, ``reservation MAC``. A value is the JSON form of what the operator wrote in TOML.
+``class NAME``, ``reservation MAC``, ``ipv6 KEY`` (see ``dual_stack``). A value is the JSON form of what the operator
+wrote in TOML.
 """
 
 from __future__ import annotations
@@ -16,15 +17,22 @@ from ...dhcp import OPTIONS, option_name
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Entries, Entry, Setting, dhcp, names, schema
 from ...settings.addresses import MAC
+from ...settings.families import read_fields
+from ...settings.options import IPV6_PART
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
 from .change_log import Change
-from .records import CHANGE, LABEL, MAX_ENTRIES, ORDER, Record, Values
+from .dual_stack import has_parts
+from .records import CHANGE, IPV6, LABEL, MAX_ENTRIES, ORDER, Record, Values
 
 OPTION: Final = f"{dhcp.GLOBAL_OPTIONS.key}."
+OPTION6: Final = f"{dhcp.GLOBAL_OPTIONS6.key}."
 DENY: Final = "deny "
 RESERVATION: Final = f"{dhcp.RESERVATION.name} "
+_UNSUPPORTED: Final = "this version of ddhcp does not support it as a shared setting"
 _BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
-_IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges")  # the first one given names a table
+_BASIC_FIELDS6: Final = {*_BASIC_FIELDS, dhcp.HOST_DUID.name, dhcp.HOST_ADDRESS6.name, dhcp.HOST_PREFIX.name}
+# The first one given names a table.
+_IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges", "address6", "prefix")
 
 
 def _is_portable(setting: Setting[object]) -> bool:
@@ -36,7 +44,7 @@ def _is_portable(setting: Setting[object]) -> bool:
 SCALARS: Final = {
     setting.key: setting
     for setting in (schema.NETWORK_SETTING, schema.HISTORY, *dhcp.SETTINGS, *names.POLICY)
-    if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.DENY)
+    if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6, dhcp.DENY)
 }
 TABLES: Final = {table.name: table for table in dhcp.ENTRIES}
 FIELDS: Final = {
@@ -47,6 +55,7 @@ FIELDS: Final = {
 
 def option_key(code: int) -> str:
     """Return the configuration key of a global DHCP option."""
+    code %= IPV6_PART
     return OPTION + (option_name(code) if code in OPTIONS else str(code))
 
 
@@ -81,7 +90,10 @@ def parse(key: str, value: str) -> Any:
         raw = json.loads(value)
     except RecursionError:
         raise ValueError("the value is nested too deeply") from None
+    is_part, key = key.startswith(IPV6), key.removeprefix(IPV6)
     kind = key.partition(" ")[0]
+    if is_part and not has_parts(key):
+        raise ValueError(_UNSUPPORTED)
     if key in SCALARS:
         return SCALARS[key].kind.read(raw)
     if key.startswith(OPTION):
@@ -89,13 +101,16 @@ def parse(key: str, value: str) -> Any:
         if OPT_SERVER_ID in options:
             raise ValueError("each node has its own server identifier; set it in the node's file")
         return options
+    if key.startswith(OPTION6):
+        return dhcp.GLOBAL_OPTIONS6.kind.read({key.removeprefix(OPTION6): raw})
     if key.startswith(DENY):
         return MAC.read(key.removeprefix(DENY))
     if key.startswith(ORDER) and isinstance(raw, list):
         return {str(each): position for position, each in enumerate(raw)}
-    if kind in TABLES and isinstance(raw, dict) and set(TABLES[kind].required) <= raw.keys() <= FIELDS[kind].keys():
-        return {name: FIELDS[kind][name].kind.read(each) for name, each in raw.items()}
-    raise ValueError("this version of ddhcp does not support it as a shared setting")
+    is_table = kind in TABLES and isinstance(raw, dict) and raw.keys() <= FIELDS[kind].keys()
+    if is_table and (is_part or set(TABLES[kind].required) <= raw.keys()):
+        return read_fields(FIELDS[kind], raw, lambda setting, given, name: setting.kind.read(given))
+    raise ValueError(_UNSUPPORTED)
 
 
 def try_parse(key: str, value: str | None) -> Any:
@@ -118,10 +133,11 @@ def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
 
 
 def is_basic(key: str, value: str | None) -> bool:
-    """Whether an entry sets or removes a reservation of MAC, address and host name only, which needs no swarm key."""
-    if not key.startswith(RESERVATION):
+    """Whether an entry sets or removes a reservation of addresses and host name only, which needs no swarm key."""
+    if not key.removeprefix(IPV6).startswith(RESERVATION):
         return key.startswith(LABEL)
-    return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= _BASIC_FIELDS)
+    basic = _BASIC_FIELDS6 if key.startswith(IPV6) else _BASIC_FIELDS
+    return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= basic)
 
 
 def is_basic_record(record: Record) -> bool:

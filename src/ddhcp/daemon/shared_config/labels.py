@@ -10,7 +10,7 @@ from typing import Final
 
 from ...settings.addresses import read_mac
 from .entries import DENY, RESERVATION
-from .records import LABEL, Changes, Record, RecordMap
+from .records import IPV6, LABEL, Changes, Record, RecordMap
 
 MAX_LENGTH: Final = 64  # characters
 
@@ -39,7 +39,8 @@ def _labels(shared: RecordMap) -> dict[str, Record]:
 
 
 def _is_needed(shared: RecordMap, key: str) -> bool:
-    return any(prefix + key.removeprefix(LABEL) in shared.values for prefix in (DENY, RESERVATION))
+    prefixes = (DENY, RESERVATION, IPV6 + RESERVATION)
+    return any(prefix + key.removeprefix(LABEL) in shared.values for prefix in prefixes)
 
 
 def _name(record: Record | None) -> str | None:

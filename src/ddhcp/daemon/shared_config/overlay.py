@@ -14,15 +14,21 @@ from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import NodeConfig
-from ...settings import Entries, Entry, Settings, combine, dhcp
+from ...settings import Entries, Entry, Setting, Settings, combine, dhcp
 from ...settings.loader import InvalidSettings
 from ...settings.options import code_of, is_option
-from ...settings.setting import Problem
-from . import entries
-from .records import RecordMap
+from ...settings.options6 import option6_key
+from ...settings.setting import Ipv6Problem, Problem
+from . import dual_stack, entries
+from .records import IPV6, RecordMap
 
 SOURCE: Final = "shared configuration"
 _MAX_ROUNDS: Final = 16  # of leaving entries out; each round can invalidate entries that depended on them
+
+_OPTION_KEYS: Final[Mapping[str, Callable[[int], str]]] = {
+    dhcp.OWN_OPTIONS.name: entries.option_key,
+    dhcp.OWN_OPTIONS6.name: lambda code: entries.OPTION6 + option6_key(code),
+}
 
 Build = Callable[[Settings], NodeConfig]
 Place = tuple[str | int, ...]
@@ -68,7 +74,8 @@ def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], bui
     """Find the shared configuration entries that cause a validation error, by omitting each group in turn."""
     tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
     scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
-    policy = {key: value for key, value in parsed.items() if not key.startswith(entries.RESERVATION)}
+    hosts = (entries.RESERVATION, IPV6 + entries.RESERVATION)
+    policy = {key: value for key, value in parsed.items() if not key.startswith(hosts)}
     for group in filter(None, (tables[0], *([key] for key in scalars), scalars, *tables[1:])):
         try:
             rest = {key: policy[key] for key in policy.keys() - group}
@@ -84,23 +91,30 @@ class _Merge:
 
     def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any]) -> None:
         self._local = local
-        self._parsed = parsed
+        self._parts = parsed
+        self._parsed = parsed = dual_stack.join(parsed)
         self._keys: dict[Place, str] = {}
         self.overridden: dict[str, str] = {}
         self.settings = merged = copy.copy(local)
         merged.given, merged.sources, merged.entries = dict(local.given), dict(local.sources), dict(local.entries)
         self._add_scalars()
-        self._add_options()
+        self._add_options(dhcp.GLOBAL_OPTIONS)
+        self._add_options(dhcp.GLOBAL_OPTIONS6)
         if denied := [mac for key, mac in parsed.items() if key.startswith(entries.DENY)]:
             merged.put(dhcp.DENY, (*local[dhcp.DENY], *denied), SOURCE)
         for table in entries.TABLES.values():
-            keys = [key for key in entries.keys_of(table, shared.values) if key in parsed]
+            keys = [key for key in entries.keys_of(table, shared.values) if key in self._parts]
             if table is dhcp.RESERVATION:
+                keys += sorted(key for key in parsed.keys() - self._parts.keys() if key.startswith(entries.RESERVATION))
                 # Validation blames the later of two entries for one address, so the newer edit goes first.
-                keys.sort(key=lambda key: -shared.records[key].version)
+                keys.sort(key=lambda key: -self._version(shared, key))
                 merged.entries[table.name] = self._reservations(keys)
             else:
                 merged.entries[table.name] = self._tables(table, keys)
+        self.overridden = {dual_stack.entry_of(key, self._parts): why for key, why in self.overridden.items()}
+
+    def _version(self, shared: RecordMap, key: str) -> int:
+        return shared.records[dual_stack.entry_of(key, self._parts)].version
 
     def _add_scalars(self) -> None:
         for key in self._parsed.keys() & entries.SCALARS:
@@ -111,17 +125,18 @@ class _Merge:
             elif self._local[setting] != self._parsed[key]:
                 self.overridden[key] = f"set locally by {self._local.source(setting)}"
 
-    def _add_options(self) -> None:
-        options = dict(self._local[dhcp.GLOBAL_OPTIONS])
-        for key in sorted(key for key in self._parsed if key.startswith(entries.OPTION)):
+    def _add_options(self, table: Setting[Mapping[int, bytes]]) -> None:
+        options, prefix = dict(self._local[table]), f"{table.key}."
+        for key in sorted(key for key in self._parsed if key.startswith(prefix)):
             for code, value in self._parsed[key].items():
                 if code not in options:
                     options[code] = value
-                    self.settings.sources[f"{entries.OPTION}{code}"] = SOURCE
-                    self._keys[dhcp.GLOBAL_OPTIONS.key, code] = key
+                    self.settings.sources[f"{prefix}{code}"] = SOURCE
+                    self._keys[table.key, code] = key
                 elif options[code] != value:
-                    self.overridden[key] = f"set locally by {self._local.option_source(code)}"
-        self.settings.given[dhcp.GLOBAL_OPTIONS.key] = options
+                    source = self._local.sources.get(f"{prefix}{code}") or self._local.source(table)
+                    self.overridden[key] = f"set locally by {source}"
+        self.settings.given[table.key] = options
 
     def _entry(self, table: Entries, key: str) -> Entry:
         place = (table.name, len(self._local.all_of(table)) + len(self._keys))
@@ -137,8 +152,9 @@ class _Merge:
         by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in found}
         for key in keys:
             entry = self._entry(dhcp.RESERVATION, key)
-            own = by_mac and [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
-            if own and all(each.get(dhcp.HOST_ADDRESS) != entry.get(dhcp.HOST_ADDRESS) for each in own):
+            own = [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
+            own = own and [each for each in own if _families(each) & _families(entry)]
+            if own and not any(_has_addresses_of(each, entry) for each in own):
                 self.overridden[key] = f"the local file has this device as {_label(dhcp.RESERVATION, own[0])}"
             elif not own and by_key.get(key) != entry.values:
                 found.append(entry)
@@ -163,12 +179,13 @@ class _Merge:
         return tuple(own[position] for position in order | dict.fromkeys(range(len(own))))
 
     def _merge_fields(self, key: str, own: Entry) -> Entry:
-        shared, name = self._parsed[key], dhcp.OWN_OPTIONS.name
+        shared = self._parsed[key]
         values = {**shared, **own.values}
-        differing = [field for field in shared if field != name and shared[field] != values[field]]
-        if name in shared:
-            values[name] = {**shared[name], **own.get(dhcp.OWN_OPTIONS)}
-            differing += [entries.option_key(code) for code in shared[name] if shared[name][code] != values[name][code]]
+        differing = [field for field in shared if field not in _OPTION_KEYS and shared[field] != values[field]]
+        for name, key_of in _OPTION_KEYS.items():
+            if name in shared:
+                values[name] = {**shared[name], **values[name]}
+                differing += [key_of(code) for code in shared[name] if shared[name][code] != values[name][code]]
         if differing:
             self.overridden[key] = f"the local file sets {', '.join(differing)}"
         self._keys[own.place] = key
@@ -188,8 +205,22 @@ class _Merge:
                 place = (place[0], code_of(str(place[1])))
             if key := self._keys.get(place):
                 reason = str(problem).removeprefix(f"{key}: ")
+                is_part = isinstance(problem, Ipv6Problem) and IPV6 + key in self._parts
+                key = IPV6 + key if is_part else dual_stack.entry_of(key, self._parts)
                 blamed[key] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
         return blamed
+
+
+def _families(host: Entry) -> set[int]:
+    """Return the IP versions that a reservation is about."""
+    has_ipv6 = host.has(dhcp.HOST_ADDRESS6) or host.has(dhcp.HOST_PREFIX)
+    return {4} if not has_ipv6 else {4, 6} if host.has(dhcp.HOST_ADDRESS) else {6}
+
+
+def _has_addresses_of(own: Entry, shared: Entry) -> bool:
+    """Whether a local reservation gives its host all that a shared one would."""
+    in_ipv4 = 4 not in _families(shared) or own.get(dhcp.HOST_ADDRESS) == shared.get(dhcp.HOST_ADDRESS)
+    return in_ipv4 and all(shared.get(x) in (None, own.get(x)) for x in (dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX))
 
 
 def _label(table: Entries, entry: Entry) -> str:

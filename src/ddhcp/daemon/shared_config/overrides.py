@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from ...dhcp import option_text
 from ...dhcp.constants import OPT_ROUTER
 from ...settings import Entries, Entry, Settings, dhcp
-from ...settings.options import code_of
+from ...settings.options import code_of, codes_in, option_value
+from ...settings.options6 import options6_table
 from ...settings.render import to_toml_value
 from ...settings.value_types import toml
-from .entries import OPTION, TABLES, table_key
+from .entries import OPTION, OPTION6, TABLES, table_key
 
 
 class Override(NamedTuple):
@@ -33,10 +33,13 @@ def overrides_of(settings: Settings, keys: Iterable[str]) -> Iterator[Override]:
 
 def _own_value(table: Entries, entry: Entry, key: str) -> str | None:
     section, _, name = key.partition(".")
+    if key.startswith(OPTION6):
+        value6 = options6_table(entry.get(dhcp.OWN_OPTIONS6)).get(name)
+        return None if value6 is None else str(value6) or "none"
     if key.startswith(OPTION):
         code = code_of(name)
-        if (value := entry.get(dhcp.OWN_OPTIONS).get(code)) is not None:
-            return option_text(code, value) if value else "none"
+        if code in codes_in(options := entry.get(dhcp.OWN_OPTIONS)):
+            return option_value(code, options) or "none"
         routers = entry.get(dhcp.SUBNET_ROUTERS) if code == OPT_ROUTER and table is dhcp.SUBNET else ()
         return ", ".join(map(str, routers)) or None
     is_inherited = section == dhcp.GLOBAL_LEASE_TIME.table and any(each.name == name for each in table.profile)

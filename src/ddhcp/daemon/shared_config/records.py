@@ -30,6 +30,7 @@ CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the
 ORDER: Final = "order "  # prefixes the key of a record that lists the order of subnets or classes
 CHANGE: Final = "change "  # prefixes the key of a record of the change log
 LABEL: Final = "label "  # prefixes a MAC address; the record keeps the name of a reserved or denied device
+IPV6: Final = "ipv6 "  # prefixes the key of a record that holds the IPv6 part of another
 ANNOTATIONS: Final = (CHANGE, LABEL)  # records for people, which do not affect what clients get
 _NO_ENTRIES: Final = (CONFLICT, *ANNOTATIONS)
 _MAX_TIME: Final = 1 << 33
