@@ -59,6 +59,13 @@ class _Address:
         return 'an IPv4 address, as "10.0.0.1"'
 
 
+class _Router(_Address):
+    def parse(self, text: str) -> ipaddress.IPv4Address:
+        if is_ipv6(text):
+            raise BadValue("DHCPv6 names no routers; remove it: clients learn them from router advertisements")
+        return super().parse(text)
+
+
 class _Network:
     metavar = "PREFIX/LEN"
 
@@ -208,6 +215,7 @@ class _Range:
 
 
 ADDRESS = _Address()
+ROUTER = _Router()
 NETWORK = _Network()
 SOURCE = _NetworkOrAddress()
 MAC = _Mac()

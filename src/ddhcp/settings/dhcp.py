@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from ..core import config as core
 from ..core import policy
 from ..core.ipv6.prefix import Range6
-from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, SOURCE, AddressRange
+from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, ROUTER, SOURCE, AddressRange
 from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, EitherFamily, PrefixPool
 from .durations import LeaseTime, Seconds
 from .option_match import SENT
@@ -363,7 +363,7 @@ SUBNET_RESERVATIONS_ONLY = Setting(
     "Serve only reserved addresses and the ranges of client classes; ignore other clients",
 )
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
-    "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Default routers of the subnet; these addresses are never leased"
+    "routers", ListOf(ROUTER, MAX_ROUTERS), (), "Default routers of an IPv4 subnet; these addresses are never leased"
 )
 SUBNET_RELAYS: Setting[_Sources] = Setting(
     "relays", _SOURCES, (), "Relay agents (giaddr or link-address) that select this subnet"

@@ -1,0 +1,221 @@
+"""The settings of DHCPv6: what they become, how they are spelled, and what is refused."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from ipaddress import IPv6Address
+
+import pytest
+
+from ddhcp.console.errors import SettingsError
+from ddhcp.core import NodeConfig
+from ddhcp.core.ipv6.prefix import address_text
+from ddhcp.core.ipv6.slots import slot_of
+from ddhcp.core.policy import Policy
+from ddhcp.daemon import config_check
+from ddhcp.daemon.core_config import node_config, pool_network
+from ddhcp.daemon.links.interfaces import Interface
+from ddhcp.settings import Settings, combine, parse
+from ddhcp.settings.policy import make_policy
+from ddhcp.settings.render import effective
+
+LAN = Interface("client0", 2, b"\2" * 6, 1500, True, (0x0A000002, 24), None)
+SUBNET = '[[subnet]]\nnetwork = "2001:db8:1::/64"\n'
+POOLS = 'prefix-pools = [{ prefix = "2001:db8:1000::/40", length = 56 }]\n'
+HOST, OTHER = (f'[[reservation]]\nmac = "02:00:00:00:00:0{number}"\n' for number in (1, 2))
+DUAL_STACK = f"""
+[dhcp]
+preferred-lifetime = 100
+boot-url = "tftp://[2001:db8:1::9]/boot.efi"
+force-options6 = ["sol-max-rt"]
+relays = ["10.0.5.1", "2001:db8:5::1"]
+ranges = ["10.0.0.100-10.0.0.199", "2001:db8:1::100-2001:db8:1::1ff"]
+[options]
+dns-servers = ["10.0.0.1", "2001:db8:1::53"]
+ntp-servers = "2001:db8:1::123"
+domain-search = ["a.example.org", "b.example.org"]
+[options6]
+sol-max-rt = 3600
+65001 = "hex:01:02"
+[[class]]
+name = "routers"
+vendor-class = "x"
+ranges = ["10.0.0.10-10.0.0.19", "2001:db8:1::10-2001:db8:1::19"]
+options = {{ dns-servers = "2001:db8:1::54" }}
+options6 = {{ aftr-name = "aftr" }}
+[[subnet]]
+network = "10.0.0.0/24"
+{SUBNET}prefix-pools = [{{ prefix = "2001:db8:1000::/40", length = 56, only = ["routers"] }}]
+options = {{ 31 = "2001:db8:1::31", domain-name = "hall.example.org" }}
+force-options = [31]
+{HOST}address = ["10.0.0.7", "2001:db8:1::7"]
+prefix = "2001:db8:1000:100::/56"
+[[reservation]]
+duid = "00:03:00:01:02:00:00:00:00:09"
+address = "2001:db8:1::9"
+"""
+
+
+def settings_of(text: str) -> Settings:
+    return combine(parse(text.encode(), "f"), Settings())
+
+
+def policy_of(text: str) -> Policy:
+    return make_policy(settings_of(text))
+
+
+def config_of(text: str) -> NodeConfig:
+    settings = settings_of(text)
+    return node_config(settings, pool_network(settings, [LAN]), [LAN])
+
+
+def packed(text: str) -> bytes:
+    return IPv6Address(text).packed
+
+
+def test_each_family_gets_its_part() -> None:
+    config = config_of(DUAL_STACK)
+    policy = config.policy
+    assert config.options.keys() == {6, 119}
+    assert config.options[6] == bytes((10, 0, 0, 1))
+    assert policy.everyone.options6 == {
+        23: packed("2001:db8:1::53"),
+        24: b"\1a\7example\3org\0\1b\7example\3org\0",
+        31: packed("2001:db8:1::123"),
+        56: b"\0\1\0\x10" + packed("2001:db8:1::123"),
+        59: b"tftp://[2001:db8:1::9]/boot.efi",
+        82: (3600).to_bytes(4, "big"),
+        65001: b"\1\2",
+    }
+    assert (policy.everyone.forced6, policy.everyone.preferred_lifetime_s) == ({82}, 100)
+    assert [str(each) for each in (*policy.relays, *policy.relays6)] == ["10.0.5.1/32", "2001:db8:5::1"]
+    (subnet,), (routers,), (host, _) = policy.subnets6, policy.classes, policy.reservations
+    assert [str(each) for each in subnet.ranges] == ["2001:db8:1::100-2001:db8:1::1ff"]
+    assert [(str(x.prefix), x.length, x.only) for x in subnet.prefix_pools] == [
+        ("2001:db8:1000::/40", 56, ("routers",))
+    ]
+    assert (subnet.profile.options6, subnet.profile.forced6) == ({31: packed("2001:db8:1::31")}, {31})
+    assert (routers.profile.options, routers.profile.options6) == ({}, {23: packed("2001:db8:1::54"), 64: b"\4aftr\0"})
+    assert (len(routers.ranges), len(routers.ranges6)) == (1, 1)
+    assert (host.address, host.address6) == (0x0A000007, int(IPv6Address("2001:db8:1::7")))
+    assert str(host.prefix6) == "2001:db8:1000:100::/56"
+
+
+def test_printed_settings_read_back_the_same() -> None:
+    assert policy_of(effective(settings_of(DUAL_STACK))) == policy_of(DUAL_STACK)
+    assert config_of(effective(settings_of(DUAL_STACK))).options == config_of(DUAL_STACK).options
+
+
+@pytest.mark.parametrize(
+    "ipv4", ["", 'network = "10.0.0.0/16"\n', 'dhcp.ranges = "10.0.0.9-99"\n', '[[subnet]]\nnetwork = "10.0.5.0/24"\n']
+)
+def test_an_ipv6_subnet_changes_nothing_for_ipv4(ipv4: str) -> None:
+    before, after = config_of(ipv4), config_of(f'{ipv4}{SUBNET}{POOLS}relays = ["2001:db8:1::1"]\n')
+    assert replace(after.policy, subnets6=()) == before.policy
+    assert (after.options, after.pool.prefix, after.pool.prefix_len) == (
+        before.options, before.pool.prefix, before.pool.prefix_len,
+    )  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("text", "code", "value"),
+    [
+        ('names.domain = "lan"', 24, b"\3lan\0"),
+        ('options = { domain-name = "lan", domain-search = "x" }', 24, b"\1x\0"),
+        ('options.domain-search = "x"\noptions6.domain-search = ""', 24, b""),
+        ('names.listen = "0.0.0.0"', 23, bytes(16)),
+        ('names.listen = "0.0.0.0:1053"', 23, None),
+        ('names.listen = "0.0.0.0"\noptions.dns-servers = "10.0.0.1"', 23, None),
+    ],
+)
+def test_default_options(text: str, code: int, value: bytes | None) -> None:
+    assert policy_of(f"{text}\n{SUBNET}").everyone.options6.get(code) == value
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        '"2001:DB8:1::A:7"', '"2001:0db8:0001:0000:0000:0000:000a:0007"', '" [2001:db8:1::a:7] "',
+        '"2001:db8:1::0.10.0.7"', '["2001:db8:1::a:7"]', '"10.0.0.7, 2001:db8:1::a:7"', '"2001:db8:1::a:7 10.0.0.7"',
+    ],
+)  # fmt: skip
+def test_spellings_of_an_address(written: str) -> None:
+    (host,) = policy_of(f"{SUBNET}{HOST}address = {written}").reservations
+    assert address_text(host.address6 or 0) == "2001:db8:1::a:7"
+
+
+@pytest.mark.parametrize(
+    "rest", ["-2001:db8:1::1FF", " - 2001:db8:1::1ff", " 2001:db8:1::1ff", ",2001:db8:1::1ff", "-1ff", "/120"]
+)
+def test_spellings_of_a_range(rest: str) -> None:
+    (subnet,) = policy_of(f'{SUBNET}ranges = "2001:db8:1::100{rest}"').subnets6
+    assert [str(each) for each in subnet.ranges] == ["2001:db8:1::100-2001:db8:1::1ff"]
+
+
+def two_addresses_on_one_slot() -> str:
+    seen: dict[int, int] = {}
+    address = int(IPv6Address("2001:db8:1::1"))
+    while seen.setdefault(slot_of(address, 128), address) == address:
+        address += 1 << 16
+    first, second = address_text(seen[slot_of(address, 128)]), address_text(address)
+    return f'{SUBNET}{HOST}address = "{first}"\n{OTHER}address = "{second}"'
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "message"),
+    [
+        ('[[subnet]]\nnetwork = "fe80::/64"', 2, "link-local; use a global prefix"),
+        ('[[subnet]]\nnetwork = "ff02::/64"', 2, "multicast; use a global prefix"),
+        ('[[subnet]]\nnetwork = "2001:db8:1::2/64"', 2, "host bits set; write 2001:db8:1::/64"),
+        ('[[subnet]]\nnetwork = "2001:db8:1::"', 2, "with its length, as 2001:db8:1::/64"),
+        ('network = "2001:db8:1::/64"', 1, "an IPv6 network is a [[subnet]]"),
+        (f'{SUBNET}[[subnet]]\nnetwork = "2001:db8::/32"', 4, "overlaps 2001:db8:1::/64 of subnet[1]"),
+        (f'{SUBNET}{POOLS}[[subnet]]\nnetwork = "fd00::/64"\n{POOLS}', 6, "already used by subnet[1]"),
+        (f'{SUBNET}prefix-pools = {{ prefix = "2001:db8:1::/80", length = 96 }}', 3, "outside all subnets"),
+        (f"{SUBNET}{POOLS.replace('56', '32')}", 3, "length: 32 is out of range; give 40 to 127"),
+        (f"{SUBNET}{POOLS.replace('length', 'lenght')}", 3, "did you mean length?"),
+        (SUBNET + POOLS.replace("56", '56, only = "cpe"'), 3, "no class cpe"),
+        (f'{SUBNET}ranges = "2001:db8:2::1-ff"', 1, "is not inside 2001:db8:1::/64"),
+        (f'{SUBNET}ranges = "10.0.0.1-9"', 3, "move it to an IPv4 [[subnet]]"),
+        (f'{SUBNET}routers = "10.0.0.1"', 3, "router advertisements"),
+        (f'{SUBNET}routers = "2001:db8:1::1"', 3, "router advertisements"),
+        (f'{SUBNET}options.routers = "2001:db8:1::1"', 3, "router advertisements"),
+        (f'{SUBNET}boot-file = "x"', 3, "use boot-url"),
+        (f'{SUBNET}options.server-id = "01"', 3, "set by the server itself"),
+        (f'[[subnet]]\nnetwork = "10.0.0.0/24"\n{POOLS}', 3, "move it to an IPv6 [[subnet]]"),
+        ('options.nis-servers = "2001:db8::1"', 1, "use options6"),
+        ('dhcp.ranges = "2001:db8:1::1-ff"', 1, "in no subnet"),
+        (f'{HOST}address = "2001:db8:1::7"', 3, "in no subnet; correct it or add a [[subnet]]"),
+        (f'{HOST}prefix = "2001:db8:7::/48"', 3, "needs an IPv6 [[subnet]]"),
+        (f'{SUBNET}{HOST}address = "2001:db8:1::7/64"', 5, "write 2001:db8:1::7 alone"),
+        (f'{SUBNET}{HOST}address = "2001:db8:1::"', 5, "anycast"),
+        (f'{SUBNET}{HOST}address = ["2001:db8:1::7", "2001:db8:1::8"]', 5, "one address of each family"),
+        (f'{SUBNET}{HOST}address = "2001:db8:1::7"\n{OTHER}address = "2001:DB8:1::07"', 8, "used by reservation[1]"),
+        (f'{SUBNET}{HOST}address = "2001:db8:1::7"\n{HOST}address = "2001:db8:1::8"', 7, "used by reservation[1]"),
+        (f'{SUBNET}{HOST}prefix = "fd00::/48"\n{OTHER}prefix = "fd00:0:0:100::/56"', 8, "overlaps fd00::/48"),
+        (f'{SUBNET}{HOST}prefix = "2001:db8:1::/48"', 5, "overlaps subnet 2001:db8:1::/64"),
+        (two_addresses_on_one_slot(), 8, "choose another address"),
+        ('ipv6-only-interfaces = "lab"', 1, "add it to client-interfaces"),
+    ],
+)
+def test_errors_name_line_cause_and_cure(text: str, line: int, message: str) -> None:
+    with pytest.raises(SettingsError, match=rf"^f:{line}: .*{re.escape(message)}.*$"):
+        settings_of(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "ipv4", "warned"),
+    [
+        (SUBNET, None, False),
+        (f'ipv6-only-interfaces = "client0"\n{SUBNET}', LAN.ipv4, False),
+        (f'network = "10.0.0.0/24"\nipv6-only-interfaces = "client0"\n{SUBNET}', None, False),
+        (f'network = "10.0.0.0/24"\n{SUBNET}', None, True),
+    ],
+)
+def test_an_ipv6_only_interface_causes_no_warning(
+    monkeypatch: pytest.MonkeyPatch, text: str, ipv4: tuple[int, int] | None, warned: bool
+) -> None:
+    monkeypatch.setattr(config_check, "get_interface", lambda name: replace(LAN, ipv4=ipv4))
+    warnings = config_check.check(settings_of(text))
+    assert ["ipv6-only-interfaces" in each for each in warnings] == [True] * warned
