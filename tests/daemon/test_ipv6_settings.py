@@ -44,6 +44,11 @@ vendor-class = "x"
 ranges = ["10.0.0.10-10.0.0.19", "2001:db8:1::10-2001:db8:1::19"]
 options = {{ dns-servers = "2001:db8:1::54" }}
 options6 = {{ aftr-name = "aftr" }}
+[[class]]
+name = "unwanted"
+vendor-class = "y"
+subnets = ["2001:db8:1::/64"]
+deny = true
 [[subnet]]
 network = "10.0.0.0/24"
 {SUBNET}prefix-pools = [{{ prefix = "2001:db8:1000::/40", length = 56, only = ["routers"] }}]
@@ -90,7 +95,8 @@ def test_each_family_gets_its_part() -> None:
     }
     assert (policy.everyone.forced6, policy.everyone.preferred_lifetime_s) == ({82}, 100)
     assert [str(each) for each in (*policy.relays, *policy.relays6)] == ["10.0.5.1/32", "2001:db8:5::1"]
-    (subnet,), (routers,), (host, _) = policy.subnets6, policy.classes, policy.reservations
+    (subnet,), (routers, unwanted), (host, _) = policy.subnets6, policy.classes, policy.reservations
+    assert (unwanted.subnets, unwanted.subnets6) == ((), (subnet.network,))
     assert [str(each) for each in subnet.ranges] == ["2001:db8:1::100-2001:db8:1::1ff"]
     assert [(str(x.prefix), x.length, x.only) for x in subnet.prefix_pools] == [
         ("2001:db8:1000::/40", 56, ("routers",))

@@ -48,6 +48,7 @@ def test_version_0_3_sees_the_ipv4_parts_alone(cluster: Cluster) -> None:
         "options.dns-servers": ["10.0.0.1"],
         "options.domain-search": ["a.example.org", "b.example.org"],
         "class routers": {"name": "routers", "vendor-class": "x", "ranges": "10.0.0.10-10.0.0.19"},
+        "class unwanted": {"name": "unwanted", "vendor-class": "y"},
         "subnet 10.0.0.0/24": {"network": "10.0.0.0/24"},
         f"reservation {MAC}": {"mac": MAC, "address": "10.0.0.7"},
     }

@@ -26,7 +26,7 @@ MAX_NAMES = 4096  # identifiers per host, or values per criterion
 MAX_LIST = 1024  # entries of one list
 _Names = tuple[bytes, ...]
 _Ranges = tuple[AddressRange | Range6, ...]
-_Sources = tuple[IPv4Network | IPv6Network, ...]
+_Networks = tuple[IPv4Network | IPv6Network, ...]
 ANY_NETWORK = EitherFamily(NETWORK, NETWORK6)
 _RANGES = ListOf(EitherFamily(RANGE, RANGE6), MAX_LIST)
 _SOURCES = ListOf(EitherFamily(SOURCE, SOURCE6), MAX_LIST)
@@ -152,7 +152,7 @@ DENY: Setting[_Names] = Setting(
     "dhcp.deny", ListOf(MAC, MAX_RESERVATIONS), (), "MAC addresses that are denied service",
     example=["02:00:5e:00:00:66"], reloadable=True,
 )  # fmt: skip
-RELAYS: Setting[_Sources] = Setting(
+RELAYS: Setting[_Networks] = Setting(
     "dhcp.relays", _SOURCES, (),
     "Accepted relay agents (giaddr or link-address), in addition to those listed in subnets. While no IPv6 relay is "
     "listed, all are accepted",
@@ -287,8 +287,8 @@ HOST_CLASSES: Setting[tuple[str, ...]] = Setting(
     (),
     "Client classes that the host always belongs to",
 )
-IN_SUBNETS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "Restrict this reservation or class to these subnets", "all"
+IN_SUBNETS: Setting[_Networks] = Setting(
+    "subnets", ListOf(ANY_NETWORK, MAX_SUBNETS), (), "Restrict this reservation or class to these subnets", "all"
 )
 RESERVATION = Entries(
     "reservation",
@@ -365,7 +365,7 @@ SUBNET_RESERVATIONS_ONLY = Setting(
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
     "routers", ListOf(ROUTER, MAX_ROUTERS), (), "Default routers of an IPv4 subnet; these addresses are never leased"
 )
-SUBNET_RELAYS: Setting[_Sources] = Setting(
+SUBNET_RELAYS: Setting[_Networks] = Setting(
     "relays", _SOURCES, (), "Relay agents (giaddr or link-address) that select this subnet"
 )
 SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(

@@ -22,7 +22,8 @@ _LISTS: Final = frozenset((
 _RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _TABLES: Final = (_RESERVATION, f"{dhcp.CLASS.name} ")
 _IPV6_FIELDS: Final = frozenset(each.name for each in (dhcp.HOST_PREFIX, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE))
-_LIST_FIELDS: Final = (dhcp.HOST_ADDRESS.name, dhcp.CLASS_RANGES.name)
+_LIST_FIELDS: Final = (dhcp.HOST_ADDRESS.name, dhcp.CLASS_RANGES.name, dhcp.IN_SUBNETS.name)
+_EFFECTS: Final = frozenset(each.name for each in (dhcp.DENIED, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
 _IDENTIFIERS: Final = frozenset(each.name for each in (
     dhcp.HOST_MAC, dhcp.HOST_CLIENT_ID, dhcp.HOST_DUID, dhcp.HOST_CALLED, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID,
 ))  # fmt: skip
@@ -62,9 +63,13 @@ def _parts(key: str, value: Any) -> tuple[object, object]:
             six[name] = given
         else:
             _divide(name, given, four, six, is_list=name in _LIST_FIELDS)
-    # An older node would take the remainder of an IPv6 reservation for one that gives the host a dynamic address.
-    if key.startswith(_RESERVATION) and four.keys() <= _NAMES and six:
-        return None, four | six
+    # Without its IPv6 part, an older node would apply these in all subnets, or give the host a dynamic address there.
+    is_confined = dhcp.IN_SUBNETS.name in six.keys() - four.keys()
+    if not key.startswith(_RESERVATION):
+        moved = _EFFECTS & value.keys() if is_confined else frozenset()
+        return {name: four[name] for name in four if name not in moved}, six | {x: value[x] for x in sorted(moved)}
+    if six and dhcp.HOST_ADDRESS.name not in four and (is_confined or four.keys() <= _NAMES):
+        return None, value
     return four, six
 
 
