@@ -42,6 +42,7 @@ nav:
       - how-to/sites.md
       - how-to/vlans.md
       - how-to/relays.md
+      - how-to/ipv6.md
       - how-to/openwrt.md
       - how-to/change-over.md
       - how-to/classic-swarm.md
