@@ -104,11 +104,11 @@ class FakeDns:
         self.conflicts: list[str] = []
         self.calls = 0
 
-    def add(self, registration: Registration, *, is_dynamic: bool) -> None:
+    def add(self, registration: Registration, *, is_dynamic: bool, sibling: Registration | None) -> None:
         self.remove(registration)
         self.records.add(registration)
 
-    def remove(self, registration: Registration) -> None:
+    def remove(self, registration: Registration, *, sibling: Registration | None = None) -> None:
         self.calls += 1
         for ending, error in self.errors.items():
             if registration.fqdn.endswith(ending):

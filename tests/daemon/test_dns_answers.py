@@ -6,7 +6,7 @@ import socket
 import threading
 from collections.abc import Iterator
 from functools import partial
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 
 import dns.flags
 import dns.message
@@ -39,7 +39,7 @@ def make_zones() -> Zones:
     own = ServerName("attic", tuple(map(ip_address, ("10.0.0.2", "10.0.8.130", "fd00::2"))))
     peers = {b"peer": ServerName("garage", tuple(ip_address(f"10.0.2.{number}") for number in range(1, 41)))}
     zones = Zones()
-    zones.authority = authority(domains, [Network(0x0A000000, 22), iot.network], own, peers)
+    zones.authority = authority(domains, [ip_network("10.0.0.0/22"), ip_network("10.0.8.128/25")], own, peers)
     zones.publish({0x0A000309: PRINTER, 0x0A000881: Name("lamp", "iot.lab.home.example", bytes(6))})
     zones.is_complete = True
     return zones

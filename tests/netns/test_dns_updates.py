@@ -7,13 +7,19 @@ from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
+from ipaddress import ip_address
 
 import pytest
 
 from ddhcp.daemon.names.ddns.client import DnsClient
+from ddhcp.daemon.names.ddns.journal import Journal
+from ddhcp.daemon.names.ddns.reconciler import Reconciler
 from ddhcp.daemon.names.ddns.records import Conflict, NoZone, Registration, Unreachable, UpdateError
 from ddhcp.daemon.names.ddns.tsig_key import parse_key
 from ddhcp.daemon.names.ddns.updates import DnsUpdates
+from ddhcp.daemon.names.leases import DUID_PREFIX
+from ddhcp.daemon.names.table import Name
+from ddhcp.dhcp import FqdnPolicy
 from support.name_servers import ZONES, NameServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -152,3 +158,29 @@ def test_update_errors_name_the_setting_to_fix(server: NameServer, updates: DnsU
     for wrong in (replace(key, secret=b"wrong"), replace(key, name="wrong"), None):
         with closing(DnsClient(server.address, 53, wrong)) as session, pytest.raises(UpdateError, match="key-file"):
             DnsUpdates([session], 300).add(pc)
+
+
+@pytest.mark.parametrize("first", [4, 6])
+@pytest.mark.parametrize("leaving", [(4,), (6,), (4, 6)])
+def test_a_and_aaaa_share_a_name_whatever_identifies_the_host(
+    server: NameServer, updates: DnsUpdates, first: int, leaving: tuple[int, ...]
+) -> None:
+    ips = {4: ip_address("10.0.0.46"), 6: ip_address("2001:db8:1::46")}
+    names = {
+        4: Name("dual", "home.example", bytes((2, 0, 0, 0, 0, 46))),
+        6: Name("dual", "home.example", b"\1" * 6, DUID_PREFIX + b"\0\4" + bytes(16)),
+    }
+    reconciler = Reconciler(updates, Journal(None), FqdnPolicy(True, True), lambda *_: None, lambda _: True)
+
+    def publish(changes: dict[int, Name | None]) -> set[str]:
+        reconciler.publish({int(ips[version]): name for version, name in changes.items()}, is_complete=True)
+        reconciler.step(0)
+        assert (reconciler.status.backlog, reconciler.status.conflicts) == (0, 0)
+        return set(server.dig("dual.home.example", "A", "dual.home.example", "AAAA"))
+
+    publish({first: names[first]})
+    assert publish(dict(names)) == set(map(str, ips.values()))
+    assert server.dig("-x", str(ips[6])) == ["dual.home.example."]
+    assert publish(dict.fromkeys(leaving)) == {str(ips[version]) for version in ips.keys() - leaving}
+    publish(dict.fromkeys(ips))
+    assert server.dig("dual.home.example", "ANY", ips[6].reverse_pointer, "ANY") == []

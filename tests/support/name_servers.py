@@ -10,12 +10,13 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.waiting import wait_until
 
 PATIENCE_S = 60
-ZONES = ("home.example", "10.in-addr.arpa")
+ZONES = ("home.example", "10.in-addr.arpa", "8.b.d.0.1.0.0.2.ip6.arpa")
 READ_ONLY_ZONE = "fixed.example"
 _APEX = "$TTL 60\n@ SOA ns.test. root.test. 1 60 60 60 60\n@ NS ns.test.\n"
 _STATIC = {
     "home.example": "www A 10.9.9.9\nalias CNAME www\n*.wild A 10.9.9.9\n",
     "10.in-addr.arpa": "9.9.9 PTR www.home.example.\n8.9.9 PTR gone.home.example.\n",
+    "8.b.d.0.1.0.0.2.ip6.arpa": "",
     READ_ONLY_ZONE: "",
 }
 
@@ -54,7 +55,7 @@ class NameServer:
         self._command = [*(["named", "-g", "-n", "1"] if kind == "bind" else ["knotd"]), "-c", str(config)]
 
     def _bind_config(self) -> str:
-        policy = "update-policy { grant ddhcp zonesub A PTR DHCID; };" if self._is_writable else ""
+        policy = "update-policy { grant ddhcp zonesub A AAAA PTR DHCID; };" if self._is_writable else ""
         return f"""
 include "{self.key_file}";
 controls {{ }};

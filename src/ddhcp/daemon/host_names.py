@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..core.clients.classification.reservations import ReservationIndex
+from ..core.ipv6.binding import read_binding
 from ..core.policy import Reservation
+from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
 from ..dhcp import Message
 from ..dhcp import constants as c
+
+_DUID_PREFIX = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)
 
 
 class HostNames:
@@ -19,6 +23,7 @@ class HostNames:
         gives_names = any(each.hostname for each in reservations)
         self._hosts = ReservationIndex(reservations) if gives_names else None
         self._by_address = {each.address: each for each in reservations if each.address is not None}
+        self._by_address6 = {each.address6: each for each in reservations if each.address6 is not None}
 
     @property
     def has_any(self) -> bool:
@@ -29,6 +34,8 @@ class HostNames:
         """Return the host name reserved for a lease's client, or b""."""
         if self._hosts is None:
             return b""
+        if lease.address >= FIRST_SLOT:
+            return self._configured6(self._hosts, lease)
         host = self._by_address.get(lease.address)
         if host is not None and host.recognises(lease.identity, lease.chaddr):
             return host.hostname
@@ -36,6 +43,17 @@ class HostNames:
         if lease.identity[:1] == b"\0":
             options[c.OPT_CLIENT_ID] = lease.identity[1:]
         number = self._hosts.of(Message(chaddr=lease.chaddr, options=options))
+        return self._reservations[number].hostname if number is not None else b""
+
+    def _configured6(self, hosts: ReservationIndex, lease: StoredLease) -> bytes:
+        binding = read_binding(lease.identity, lease.relay_info)
+        if (host := self._by_address6.get(binding.address)) is not None and not binding.is_prefix:
+            is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
+            if is_listed or not binding.mac or host.ports or host.hostnames:  # else it had the address before the host
+                return host.hostname
+        options = {c.OPT_HOSTNAME: lease.hostname, c.OPT_CLIENT_ID: _DUID_PREFIX + binding.duid}
+        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
+        number = hosts.of(Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), relay=port)
         return self._reservations[number].hostname if number is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:

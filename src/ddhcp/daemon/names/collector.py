@@ -135,7 +135,7 @@ class NameCollector:
     def _configure(self, config: NodeConfig) -> None:
         self._config, self._applied_domain = config, self.default_domain
         self.domains = Domains(config, self._applied_domain)
-        self._reserved_addresses = {host.address for host in config.policy.reservations}
+        self._reserved_addresses = {x for host in config.policy.reservations for x in (host.address, host.address6)}
         self._directory.set_reservations(config.policy.reservations)
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
         self._scan_at = 0.0

@@ -8,10 +8,8 @@ from dataclasses import replace
 from ...core.policy import Reservation
 from ...dhcp import host_label
 from ...primitives.identifiers import NO_PEER, NodeIdentity
-from .leases import NamedLease
+from .leases import DUID_PREFIX, NamedLease
 from .table import MAX_NAMES
-
-_DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
 
 
 class Directory:
@@ -32,7 +30,7 @@ class Directory:
         Every address counts as changed, since its domain may have changed as well.
         """
         self._changed.update(self._reserved, self._local, self._remote)
-        self._reserved = {lease.address: lease for host in reservations if (lease := _as_lease(host)) is not None}
+        self._reserved = {lease.address: lease for host in reservations for lease in _as_leases(host)}
         self._changed.update(self._reserved)
 
     def set_local(self, leases: dict[int, NamedLease], released: Iterable[int]) -> None:
@@ -87,12 +85,12 @@ class Directory:
         return leases[0] if leases else None
 
 
-def _as_lease(host: Reservation) -> NamedLease | None:
-    """Represent a reservation as a permanent lease, so that its name resolves while the host is off."""
+def _as_leases(host: Reservation) -> list[NamedLease]:
+    """Represent a reservation as permanent leases, so that its name resolves while the host is off."""
     label = host_label(host.hostname)
-    if label is None or host.address is None or host.deny:
-        return None
-    if host.hardware_addresses:
-        return NamedLease(host.address, label, host.hardware_addresses[0], is_configured=True)
-    identifiers = (*host.client_ids, *(_DUID_PREFIX + duid for duid in host.duids), label.encode())
-    return NamedLease(host.address, label, bytes(6), identifiers[0], is_configured=True)
+    if label is None or host.deny:
+        return []
+    identifiers = (*host.client_ids, *(DUID_PREFIX + duid for duid in host.duids), label.encode())
+    mac, client_id = (host.hardware_addresses[0], b"") if host.hardware_addresses else (bytes(6), identifiers[0])
+    addresses = (each for each in (host.address, host.address6) if each is not None)
+    return [NamedLease(address, label, mac, client_id, is_configured=True) for address in addresses]

@@ -7,6 +7,7 @@ import re
 from ...core import NodeConfig
 from ...core.policy import finder
 from ...dhcp.constants import OPT_DOMAIN_NAME
+from .leases import FIRST_IPV6
 
 _MAX_DOMAIN = 189  # characters; with a label of 63 and a dot, a name has 253 (RFC 1035 2.3.4)
 _DOMAIN = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*", re.ASCII)
@@ -21,16 +22,27 @@ class Domains:
         self._find_subnet = finder([subnet.network for subnet in subnets])
         self._of_subnets = [_parse(subnet.profile.options[OPT_DOMAIN_NAME]) for subnet in subnets]
         self._of_hosts = {
-            host.address: _parse(host.profile.options[OPT_DOMAIN_NAME])
+            address: _parse(host.profile.options[OPT_DOMAIN_NAME])
             for host in config.policy.reservations
             if OPT_DOMAIN_NAME in host.profile.options
+            for address in (host.address, host.address6)
         }
-        self.all = frozenset({self.default, *self._of_subnets, *self._of_hosts.values()} - {""})
+        self._slots = config.policy.slots
+        self._of_subnets6 = {
+            number: _parse(subnet.profile.options[OPT_DOMAIN_NAME])
+            for number, subnet in enumerate(config.policy.subnets6)
+            if OPT_DOMAIN_NAME in subnet.profile.options
+        }
+        local = (*self._of_subnets, *self._of_subnets6.values(), *self._of_hosts.values())
+        self.all = frozenset({self.default, *local} - {""})
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""
         if address in self._of_hosts:
             return self._of_hosts[address]
+        if address >= FIRST_IPV6:
+            number = self._slots.subnet_at(address) if self._slots is not None else None
+            return self.default if number is None else self._of_subnets6.get(number, self.default)
         index = self._find_subnet(address)
         return self.default if index is None else self._of_subnets[index]
 

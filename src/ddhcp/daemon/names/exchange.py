@@ -13,9 +13,9 @@ from ...core.events import SendMemo
 from ...dhcp import host_label
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.requests import TokenBucket
-from ..links.interfaces import interfaces_with_ipv4
+from ..links.interfaces import Interface, get_interface
 from . import messages as m
-from .leases import REPLICAS, LocalLeases
+from .leases import REPLICAS, LocalLeases, table_number
 from .presence import PresenceChecks, probe_clients
 
 REPLIES_PER_S = 200  # to all peers together
@@ -84,12 +84,25 @@ class NameExchange:
     def server_name(self) -> m.ServerName:
         """Return this node's own name, with the addresses at which clients reach it."""
         addresses: list[IPv4Address | IPv6Address] = []
-        with contextlib.suppress(OSError):
-            for interface in interfaces_with_ipv4(self._client_interfaces()):
-                addresses += [IPv4Address(each) for each, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+        for own4, own6 in self.client_addresses():
+            addresses += [*own4, *own6]
         addresses += [x for x in self.dns_addresses if not (x.is_unspecified or x.is_loopback or x.is_link_local)]
         label = host_label(self._node.config.name.encode()) or _UNNAMED
         return m.ServerName(label, tuple(dict.fromkeys(addresses))[: m.MAX_SERVER_ADDRESSES])
+
+    def client_addresses(self) -> list[tuple[list[IPv4Address], list[IPv6Address]]]:
+        """Return the IPv4 addresses of each client interface, and those of its IPv6 addresses that are in a subnet."""
+        interfaces: list[Interface] = []
+        with contextlib.suppress(OSError):
+            interfaces = list(filter(None, map(get_interface, self._client_interfaces())))
+        slots = self._node.config.policy.slots
+        return [
+            (
+                [IPv4Address(address) for address, _ in filter(None, (each.ipv4, *each.more_ipv4))],
+                [IPv6Address(address) for address, _ in each.ipv6 if slots and slots.subnet_at(address) is not None],
+            )
+            for each in interfaces
+        ]
 
     def ask_presence(self, query: m.PresenceQuery, reporter: NodeIdentity, now: float) -> None:
         """Find out whether a client is present; a result, if there is one yet, goes to ``on_message``.
@@ -136,11 +149,13 @@ class NameExchange:
 
     def _page(self, request: m.NamesRequest, now: float) -> m.NamesReply:
         # An owner that is up answers for itself; the replicas stand in for one that is not.
-        page = self.leases.page(request.cursor, _LEASES_PER_REPLY, skip_owners=self._up(now))
+        page = self.leases.page(
+            request.cursor, _LEASES_PER_REPLY, skip_owners=self._up(now), with_ipv6=request.with_ipv6
+        )
         size = 0
         for count, lease in enumerate(page.leases):
             size += m.encoded_size(lease)
             if size > m.REPLY_CAPACITY:
-                cursor = (request.cursor & REPLICAS) + lease.address
+                cursor = (request.cursor & REPLICAS) + table_number(lease.address)
                 return m.NamesReply(request.number, cursor, tuple(page.leases[:count]))
         return m.NamesReply(request.number, page.cursor, tuple(page.leases))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Container, Mapping
-from ipaddress import IPv4Address
+from ipaddress import ip_address
 from pathlib import Path
 
 from .files import replace_text
@@ -38,14 +38,15 @@ class HostsFile:
 
 def format_entry(name: Name, address: int, style: str) -> str:
     """Return the hosts file lines for one client name."""
-    ip, ttl = IPv4Address(address), UNBOUND_TTL_S
+    ip, ttl = ip_address(address), UNBOUND_TTL_S
     if style == "unbound":
-        return f'local-data: "{name.fqdn}. {ttl} IN A {ip}"\nlocal-data-ptr: "{ip} {ttl} {name.fqdn}."\n'
+        kind = "A" if ip.version == 4 else "AAAA"
+        return f'local-data: "{name.fqdn}. {ttl} IN {kind} {ip}"\nlocal-data-ptr: "{ip} {ttl} {name.fqdn}."\n'
     return f"{ip}\t{name.fqdn}" + (f" {name.label}\n" if name.domain and name.owns_label else "\n")
 
 
 def static_names(hosts: str, domains: Container[str]) -> dict[str, frozenset[int]]:
-    """Return the IPv4 addresses by label of the names in a hosts(5) text that are unqualified or in ``domains``."""
+    """Return the addresses by label of the names in a hosts(5) text that are unqualified or in ``domains``."""
     found: dict[str, set[int]] = {}
     for line in hosts.splitlines():
         address, *names = line.partition("#")[0].split() or [""]
@@ -54,5 +55,5 @@ def static_names(hosts: str, domains: Container[str]) -> dict[str, frozenset[int
             if not domain or domain in domains:
                 addresses = found.setdefault(label, set())
                 with contextlib.suppress(ValueError):
-                    addresses.add(int(IPv4Address(address)))
+                    addresses.add(int(ip_address(address)))
     return {label: frozenset(addresses) for label, addresses in found.items()}

@@ -5,19 +5,28 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Container
 from dataclasses import dataclass
-from ipaddress import IPv4Address
+from ipaddress import ip_address
 from itertools import islice
 
 from ...core import Node
+from ...core.ipv6.binding import Binding6, read_binding
+from ...core.ipv6.prefix import BITS
+from ...core.ipv6.slots import slot_of
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...dhcp import host_label
+from ...primitives.digests import blake2b
 
 PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
 SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
 COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
 REPLICAS = 1 << 32  # added to an address in a cursor: own leases are done, replicas follow
-_LEASE_HOOKS = frozenset({"lease", "release"})
+FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased IPv6 address is lower
+DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
+_LEASE_HOOKS = frozenset({"lease", "release", "lease6", "release6"})
+_MAC_SIZE = 6
+_DUIDS_WITH_MAC = {b"\0\1\0\1": 14, b"\0\3\0\1": 10}  # DUID-LLT and DUID-LL of Ethernet, with their sizes
 _ENDED_EARLY = frozenset({"released", "declined", "kept"})  # kept: ended here, but a replica has yet to agree
 
 
@@ -27,6 +36,7 @@ class NamedLease:
 
     ``is_configured``: the name comes from a reservation. ``client_id``: option 61, empty if it adds nothing to ``mac``.
     ``fqdn_flags``: the flags of option 81, or -1. ``renewed_at``: minus infinity if unknown.
+    A DHCPv6 client has its DUID in ``client_id`` and, if its MAC is unknown, a group address that stands for it.
     """
 
     address: int
@@ -37,6 +47,21 @@ class NamedLease:
     fqdn_flags: int = -1
     renewed_at: float = -math.inf
     expires_at: float = math.inf
+
+    @property
+    def is_ipv6(self) -> bool:
+        """Whether the address is an IPv6 address."""
+        return self.address >= FIRST_IPV6
+
+
+def table_number(address: int) -> int:
+    """Return the number under which the lease table keeps an address."""
+    return address if address < FIRST_IPV6 else slot_of(address, BITS)
+
+
+def is_stand_in(mac: bytes) -> bool:
+    """Return whether a ``NamedLease`` has this in place of an unknown MAC address."""
+    return bool(mac[0] & 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +102,7 @@ class LocalLeases:
 
     def note_hook(self, arguments: tuple[str, ...]) -> None:
         """Mark the address of a lease or release hook call for a host name update."""
-        if arguments[0] in _LEASE_HOOKS and len(self._changed) < MAX_CHANGED:
+        if arguments[0] in _LEASE_HOOKS and "/" not in arguments[1] and len(self._changed) < MAX_CHANGED:
             self._changed[arguments[1]] = None
 
     def take_changed(self) -> tuple[dict[int, NamedLease | None], bool]:
@@ -86,25 +111,38 @@ class LocalLeases:
         for text in list(islice(self._changed, PAGE_SIZE)):
             del self._changed[text]
             # The hook also runs for roaming clients, whose lease is not in this node's blocks.
-            if (lease := self._node.inspect.lease(int(IPv4Address(text)))) is not None:
-                changes[lease.address] = self._named(lease)
+            address = int(ip_address(text))
+            if (lease := self._node.inspect.lease(table_number(address))) is not None:
+                named = self._named(lease)
+                changes[address] = named if named is not None and named.address == address else None
         return changes, bool(self._changed)
 
-    def page(self, cursor: int, limit: int = PAGE_SIZE, skip_owners: Container[bytes] = ()) -> Page:
-        """Scan own leases for host names, then replicas except those of ``skip_owners``. The first ``cursor`` is 0."""
-        inspect, part = self._node.inspect, cursor & REPLICAS
+    def page(
+        self, cursor: int, limit: int = PAGE_SIZE, skip_owners: Container[bytes] = (), *, with_ipv6: bool = True
+    ) -> Page:
+        """Scan own leases for host names, then replicas except those of ``skip_owners``. The first ``cursor`` is 0.
+
+        A page has leases of one address family.
+        """
+        inspect, part, first = self._node.inspect, cursor & REPLICAS, cursor % REPLICAS
 
         def is_wanted(lease: StoredLease) -> bool:
             if lease.state != "leased" and lease.state not in _ENDED_EARLY:
                 return False
             return not part or inspect.copied_from(lease.address) not in skip_owners
 
-        leases, following = inspect.leases(cursor % REPLICAS, limit, is_wanted, copies=bool(part))
+        leases, following = inspect.leases(first, limit, is_wanted, copies=bool(part), ipv6=first >= FIRST_SLOT)
+        if following is None and first < FIRST_SLOT and with_ipv6 and self._has_slots(copies=bool(part)):
+            following = FIRST_SLOT
         return Page(
             [named for lease in leases if (named := self._named(lease)) is not None],
-            [lease.address for lease in leases if lease.state in _ENDED_EARLY],
+            [address for lease in leases if lease.state in _ENDED_EARLY and (address := _address_of(lease))],
             part + following if following is not None else 0 if part else REPLICAS,
         )
+
+    def _has_slots(self, *, copies: bool) -> bool:
+        """Return whether the node stores DHCPv6 leases, which a replica does whatever its configuration."""
+        return self._node.inspect.leases(FIRST_SLOT, 0, copies=copies, ipv6=True)[1] is not None
 
     def _named(self, lease: StoredLease) -> NamedLease | None:
         if lease.state != "leased" or lease.expires_at <= self._clock():
@@ -114,13 +152,40 @@ class LocalLeases:
         if label is None:
             return None
         renewed_at = self._node.inspect.sighting(lease.address).heard_at
+        address, mac, client_id = (
+            lease.address,
+            lease.chaddr,
+            lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
+        )
+        if address >= FIRST_SLOT:
+            binding = read_binding(lease.identity, lease.relay_info)
+            if binding.is_prefix or binding.address < FIRST_IPV6:
+                return None
+            address, mac, client_id = binding.address, _mac_of(binding), DUID_PREFIX + binding.duid
         return NamedLease(
-            address=lease.address,
+            address=address,
             label=label,
-            mac=lease.chaddr[:6],
-            client_id=lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
+            mac=mac[:_MAC_SIZE],
+            client_id=client_id,
             is_configured=bool(configured),
             fqdn_flags=lease.fqdn_flags,
             renewed_at=-math.inf if renewed_at is None else renewed_at,
             expires_at=lease.expires_at,
         )
+
+
+def _address_of(lease: StoredLease) -> int:
+    """Return the address of a lease; 0 for a delegated prefix, or if the record no longer says."""
+    if lease.address < FIRST_SLOT:
+        return lease.address
+    binding = read_binding(lease.identity, lease.relay_info)
+    return 0 if binding.is_prefix else binding.address
+
+
+def _mac_of(binding: Binding6) -> bytes:
+    """Return what best links a DHCPv6 client to its DHCPv4 lease: its MAC address, else the one in its DUID."""
+    if len(binding.mac) == _MAC_SIZE:
+        return binding.mac
+    if _DUIDS_WITH_MAC.get(binding.duid[:4]) == len(binding.duid):
+        return binding.duid[-_MAC_SIZE:]
+    return b"\1" + blake2b(binding.duid, digest_size=_MAC_SIZE - 1).digest()

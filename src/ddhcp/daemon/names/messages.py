@@ -8,23 +8,26 @@ from collections.abc import Iterator
 from dataclasses import astuple, dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from ...core.pool import FIRST_SLOT
 from ...dhcp import host_label
 from ...swarm import MAX_MEMO_BYTES
-from .leases import NamedLease
+from .leases import FIRST_IPV6, NamedLease
 
 _REQUEST, _REPLY, _RANKINGS = b"\x20", b"\x21", b"\x22"
 _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE = b"\x23", b"\x24", b"\x25", b"\x26"  # since 0.4
-KINDS = (_REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE)
+_REPLY6, _RANKINGS6 = b"\x27", b"\x28"  # since 0.4; as _REPLY and _RANKINGS, with IPv6 addresses
+KINDS = (_REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE, _REPLY6, _RANKINGS6)
+_READS_IPV6 = b"\6"  # follows the header of a request, where version 0.3 ignores it
 _HEADER = struct.Struct("!cIQ")  # kind, request number, cursor
 # Address, MAC, is configured, option 81 flags, seconds since renewal, seconds left, sizes of label and client id.
-_LEASE = struct.Struct("!I6s?hIIBB")
-_RANKING = struct.Struct("!I6sIQQ")
+_LEASE, _LEASE6 = struct.Struct("!4s6s?hIIBB"), struct.Struct("!16s6s?hIIBB")
+_RANKING, _RANKING6 = struct.Struct("!4s6sIQQ"), struct.Struct("!16s6sIQQ")
 _PROBE = struct.Struct("!cI6sI?")  # kind, address, MAC, milliseconds ago, may be forwarded or is present
 _FOREVER = 0xFFFFFFFF
 
 MAX_SERVER_ADDRESSES = 60  # with a label, as many IPv6 addresses as fit
 REPLY_CAPACITY = MAX_MEMO_BYTES - _HEADER.size
-RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING.size
+RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING6.size
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +36,7 @@ class NamesRequest:
 
     number: int
     cursor: int
+    with_ipv6: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,15 +103,21 @@ Message = NamesRequest | NamesReply | list[Ranking] | ServerRequest | ServerName
 
 def encoded_size(lease: NamedLease) -> int:
     """Return the bytes that ``lease`` takes in a host name reply to a peer."""
-    return _LEASE.size + len(lease.label) + len(lease.client_id)
+    return (_LEASE6 if lease.is_ipv6 else _LEASE).size + len(lease.label) + len(lease.client_id)
 
 
 def encode(message: Message, now: float) -> bytes:
-    """Encode a host name message for a peer; lease times become durations relative to ``now``."""
+    """Encode a host name message for a peer; lease times become durations relative to ``now``.
+
+    The leases or rankings of one message are of one address family.
+    """
     if isinstance(message, list):
-        return _RANKINGS + b"".join(_RANKING.pack(*astuple(ranking)) for ranking in message)
+        kind, layout = (
+            (_RANKINGS6, _RANKING6) if message and message[0].address >= FIRST_IPV6 else (_RANKINGS, _RANKING)
+        )
+        return kind + b"".join(layout.pack(_packed(each.address), *astuple(each)[1:]) for each in message)
     if isinstance(message, NamesRequest):
-        return _HEADER.pack(_REQUEST, message.number, message.cursor)
+        return _HEADER.pack(_REQUEST, message.number, message.cursor) + (_READS_IPV6 if message.with_ipv6 else b"")
     if isinstance(message, ServerRequest):
         return _SERVER_REQUEST
     if isinstance(message, ServerName):
@@ -117,11 +127,13 @@ def encode(message: Message, now: float) -> bytes:
         address, mac, at, flag = astuple(message)
         kind = _PRESENCE if isinstance(message, Presence) else _PRESENCE_QUERY
         return _PROBE.pack(kind, address, mac, _whole(1000 * (now - at)), flag)
-    parts = [_HEADER.pack(_REPLY, message.number, message.cursor)]
+    kind, layout = (_REPLY6, _LEASE6) if message.leases and message.leases[0].is_ipv6 else (_REPLY, _LEASE)
+    parts = [_HEADER.pack(kind, message.number, message.cursor)]
     for lease in message.leases:
         times = (_whole(now - lease.renewed_at), _whole(lease.expires_at - now))
         sizes = (len(lease.label), len(lease.client_id))
-        parts.append(_LEASE.pack(lease.address, lease.mac, lease.is_configured, lease.fqdn_flags, *times, *sizes))
+        fields = (_packed(lease.address), lease.mac, lease.is_configured, lease.fqdn_flags)
+        parts.append(layout.pack(*fields, *times, *sizes))
         parts += (lease.label.encode(), lease.client_id)
     return b"".join(parts)
 
@@ -129,8 +141,9 @@ def encode(message: Message, now: float) -> bytes:
 def decode(data: bytes, now: float) -> Message:
     """Decode a host name message whose first byte is in ``KINDS``. Raises ValueError if it is malformed."""
     try:
-        if data[:1] == _RANKINGS:
-            return [Ranking(*fields) for fields in _RANKING.iter_unpack(data[1:])]
+        if data[:1] in (_RANKINGS, _RANKINGS6):
+            rows = (_RANKING if data[:1] == _RANKINGS else _RANKING6).iter_unpack(data[1:])
+            return [Ranking(int.from_bytes(address, "big"), *fields) for address, *fields in rows]
         if data[:1] == _SERVER_REQUEST:
             return ServerRequest()
         if data[:1] == _SERVER_NAME:
@@ -141,22 +154,27 @@ def decode(data: bytes, now: float) -> Message:
             return (Presence if kind == _PRESENCE else PresenceQuery)(address, mac, now - age_ms / 1000, flag)
         kind, number, cursor = _HEADER.unpack_from(data)
         if kind == _REQUEST:
-            return NamesRequest(number, cursor)
+            return NamesRequest(number, cursor, data.startswith(_READS_IPV6, _HEADER.size))
         return NamesReply(number, cursor, tuple(_decode_leases(data, now)))
     except struct.error:
         raise ValueError("truncated memo") from None
 
 
 def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
-    end = _HEADER.size
+    end, layout = _HEADER.size, _LEASE if data[:1] == _REPLY else _LEASE6
     while end < len(data):
-        address, mac, is_configured, flags, age_s, left_s, label_size, id_size = _LEASE.unpack_from(data, end)
-        id_at = end + _LEASE.size + label_size
+        packed, mac, is_configured, flags, age_s, left_s, label_size, id_size = layout.unpack_from(data, end)
+        address, id_at = int.from_bytes(packed, "big"), end + layout.size + label_size
         end = id_at + id_size
         if end > len(data):
             raise ValueError("malformed lease in memo")
         label = _decode_label(data[id_at - label_size : id_at])
-        yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
+        if not FIRST_SLOT <= address < FIRST_IPV6:  # version 0.3 takes a replica's slots for IPv4 addresses
+            yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
+
+
+def _packed(address: int) -> bytes:
+    return address.to_bytes(4 if address < FIRST_IPV6 else 16, "big")
 
 
 def _split_values(data: bytes) -> Iterator[bytes]:

@@ -9,7 +9,7 @@ from queue import Empty, Full, Queue
 
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.requests import END, Requests
-from .leases import NamedLease
+from .leases import FIRST_IPV6, NamedLease
 from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Ranking
 from .table import MAX_NAMES
 
@@ -54,8 +54,10 @@ class PeerPoller:
             if peer not in listings:
                 self._backoff[peer] = (failures + 1, self._round + min(failures, MAX_SKIPPED_ROUNDS))
                 continue
-            for start in range(0, len(rankings), RANKINGS_PER_MEMO):
-                self._send_counted(peer, rankings[start : start + RANKINGS_PER_MEMO])
+            for is_ipv6 in (False, True):
+                alike = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
+                for start in range(0, len(alike), RANKINGS_PER_MEMO):
+                    self._send_counted(peer, alike[start : start + RANKINGS_PER_MEMO])
         return listings
 
     def _fetch(self, peers: list[NodeIdentity]) -> dict[NodeIdentity, list[NamedLease]]:
@@ -64,7 +66,7 @@ class PeerPoller:
         capacity = MAX_NAMES
 
         def request(peer: NodeIdentity, number: int, cursor: int) -> None:
-            self._send_counted(peer, NamesRequest(number, cursor))
+            self._send_counted(peer, NamesRequest(number, cursor, with_ipv6=True))
 
         def accept(peer: NodeIdentity, reply: NamesReply, cursor: int, now: float) -> int | None:
             nonlocal capacity

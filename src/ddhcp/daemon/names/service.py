@@ -8,13 +8,13 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path
 from queue import Empty, Queue
 from typing import TypeVar
 
 from ...console.errors import StartError
 from ...core import Node
-from ...core.pool import dotted
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings
 from ...system.gil import shorten_switch_interval
@@ -27,6 +27,7 @@ from .ddns.reconciler import DdnsStatus, Reconciler
 from .ddns.records import Registration
 from .exchange import NameExchange, Report
 from .hosts_file import HostsFile
+from .leases import is_stand_in
 from .messages import Message, NamesReply, Presence
 from .poller import PeerPoller
 from .table import Name, Refusal
@@ -82,11 +83,10 @@ class NameService:
         if config.listen:
             from .answers.service import DnsAnswers  # needs dnspython
 
-            self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop)
+            self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn)
             steps["dns"] = self._answers.server.serve
             for address in self._answers.missing_addresses():
-                warning = f"names.listen: no interface has {address}; DNS is answered there once one has"
-                self.log(logging.WARNING, "config-warning", warning=warning)
+                self._warn(f"no interface has {address}; DNS is answered there once one has")
         self._threads = {
             name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
             for name, step in steps.items()
@@ -254,19 +254,26 @@ class NameService:
         elif self._answers is not None:
             self._answers.receive(source, message)
 
+    def _warn(self, about_listening: str) -> None:
+        self.log(logging.WARNING, "config-warning", warning=f"names.listen: {about_listening}")
+
     def _log_refusal(self, refusal: Refusal) -> None:
         client, holder = refusal.client, refusal.holder
         self.log(
-            logging.WARNING, "name-refused", name=refusal.name, address=dotted(client.address), mac=client.mac.hex(":"),
-            holder=dotted(holder.address),
+            logging.WARNING, "name-refused", name=refusal.name, address=str(ip_address(client.address)),
+            mac=_mac_text(client.mac), holder=str(ip_address(holder.address)),
         )  # fmt: skip
 
     def _log_conflict(self, name: str, client: Registration) -> None:
-        self.log(logging.WARNING, "ddns-conflict", name=name, address=str(client.ip), mac=client.mac.hex(":"))
+        self.log(logging.WARNING, "ddns-conflict", name=name, address=str(client.ip), mac=_mac_text(client.mac))
 
     def log(self, level: int, event: str, **fields: object) -> None:
         """Log an event from any thread."""
         self._request_queue.call_soon(lambda: self._event_log.write(level, event, fields))
+
+
+def _mac_text(mac: bytes) -> str:
+    return "-" if is_stand_in(mac) else mac.hex(":")
 
 
 def _pause_after(started_at: float) -> float:

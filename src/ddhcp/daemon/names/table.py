@@ -5,6 +5,8 @@ observe these times separately, so each sends its peers the times of its winners
 all nodes therefore converge on the best-ranked winner, whatever their clocks say.
 
 A holder that no longer answers probes ranks behind all others, until it answers or renews. One node probes it for all.
+
+The winner's best lease of the other address family gets the name too. Only IPv4 addresses are probed.
 """
 
 from __future__ import annotations
@@ -13,10 +15,11 @@ import math
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import islice
 
 from ...dhcp import FORBIDDEN_NAMES
 from .first_use import ClientKey, FirstUseTimes
-from .leases import NamedLease
+from .leases import NamedLease, is_stand_in
 from .messages import Presence, PresenceQuery, Ranking
 
 MAX_NAMES = 100_000  # leases with a name chosen by the client
@@ -57,6 +60,14 @@ class _Candidate:
     arrived_at: float  # in this table, on the node's clock
     presence: Presence | None = None  # the latest probe's result
     is_refusal_reported: bool = False
+
+    def is_same_host(self, other: _Candidate) -> bool:
+        """Whether a lease of the other address family is this host's. Without a MAC address, the name must do."""
+        ours, theirs = self.lease, other.lease
+        if ours.is_configured or theirs.is_configured:
+            return ours.is_configured and theirs.is_configured
+        has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
+        return ours.mac == theirs.mac or has_same_id or is_stand_in(ours.mac) or is_stand_in(theirs.mac)
 
     @property
     def is_absent(self) -> bool:
@@ -164,7 +175,7 @@ class NameTable:
             for candidate in rivals:
                 lease, settled_at = candidate.lease, candidate.lease.renewed_at + SETTLE_S
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
-                if not lease.is_configured and now >= settled_at:
+                if not lease.is_configured and not lease.is_ipv6 and now >= settled_at:
                     yield PresenceQuery(lease.address, lease.mac, max(since, settled_at)), candidate.presence
                 if not candidate.is_absent:
                     break
@@ -202,25 +213,30 @@ class NameTable:
         candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
+        _share_presence(candidates)
         by_domain: dict[str, list[_Candidate]] = {}
         for candidate in sorted(candidates, key=_Candidate.rank):
             by_domain.setdefault(candidate.domain, []).append(candidate)
-        winners = {domain: ranked[0] for domain, ranked in by_domain.items()}
+        winners = {domain: _winners(ranked) for domain, ranked in by_domain.items()}
         self._contested.pop(label, None)
         self._rivals.pop(label, None)
-        if len(candidates) > 1:
-            self._rivals[label] = [sorted(x, key=_Candidate.seniority) for x in by_domain.values() if len(x) > 1]
+        rivals = [_rivals(ranked) for domain, ranked in by_domain.items() if len(ranked) > len(winners[domain])]
+        if rivals or len(winners) > 1:
+            self._rivals[label] = rivals
             crc = zlib.crc32(label.encode())
             self._contested[label] = [
                 Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
-                for each in winners.values()
+                for host in winners.values()
+                for each in host
             ]
         names: dict[int, Name] = {}
-        for domain, winner in winners.items():
-            lease = winner.lease
-            flags = -1 if lease.is_configured else lease.fqdn_flags
-            names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label=not names)
-            self._refuse(names[lease.address].fqdn, winner, by_domain[domain][1:])
+        for domain, host in winners.items():
+            owns_label = not names
+            for lease in (each.lease for each in host):
+                flags = -1 if lease.is_configured else lease.fqdn_flags
+                names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label)
+            others = [each for each in by_domain[domain] if each.lease.address not in names]
+            self._refuse(names[host[0].lease.address].fqdn, max(host, key=lambda each: each.heard_at), others)
         return names
 
     def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
@@ -236,6 +252,35 @@ class NameTable:
             return True
         exempt = self._protected.get(lease.label)
         return lease.label not in FORBIDDEN_NAMES and (exempt is None or lease.address in exempt)
+
+
+def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
+    """Return the first candidate, and the first of the same host in the other address family."""
+    first = ranked[0]
+    others = (each for each in ranked if each.lease.is_ipv6 != first.lease.is_ipv6 and each.is_same_host(first))
+    return [first, *islice(others, 1)]
+
+
+def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
+    """Order candidates by seniority, without the IPv6 leases for which a probe of an IPv4 address decides."""
+    siblings = _siblings(candidates)
+    return sorted((each for each in candidates if each.lease.address not in siblings), key=_Candidate.seniority)
+
+
+def _share_presence(candidates: list[_Candidate]) -> None:
+    """Give the IPv6 lease of a dual-stack host the result of probing its IPv4 address."""
+    siblings = _siblings(candidates)
+    for each in candidates:
+        if each.lease.address in siblings:
+            each.presence = siblings[each.lease.address].presence
+
+
+def _siblings(candidates: list[_Candidate]) -> dict[int, _Candidate]:
+    """Map IPv6 addresses to the best IPv4 lease with the same MAC address or DUID."""
+    in_ipv6 = [each for each in candidates if each.lease.is_ipv6]
+    in_ipv4 = sorted((x for x in candidates if in_ipv6 and not x.lease.is_ipv6), key=_Candidate.rank, reverse=True)
+    by_key = {key: each for each in in_ipv4 for key in _client_key(each.lease) if key}
+    return {x.lease.address: by_key[key] for x in in_ipv6 for key in _client_key(x.lease) if key in by_key}
 
 
 def _client_key(lease: NamedLease) -> ClientKey:

@@ -3,33 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 
 from ....core import Node
-from ....core.policy import Network
 from ..domains import Domains
 from ..messages import ServerName
 from .zones import Authority
 
 
-def served_networks(node: Node, own: ServerName) -> list[Network]:
+def served_networks(node: Node, own: ServerName) -> list[IPv4Network | IPv6Network]:
     """Return the subnets and the client link networks of a node. Runs on the event loop."""
     on_links = (node.subnets.network_at(int(address)) for address in own.addresses if address.version == 4)
-    return list(dict.fromkeys([*node.subnets.networks(), *filter(None, on_links)]))
+    in_ipv4 = dict.fromkeys([*node.subnets.networks(), *filter(None, on_links)])
+    in_ipv6 = (IPv6Network((each.network.first, each.network.length)) for each in node.config.policy.subnets6)
+    return [*(IPv4Network((each.prefix, each.prefix_len)) for each in in_ipv4), *in_ipv6]
 
 
 def authority(
-    domains: Domains, networks: list[Network], own: ServerName, peers: Mapping[bytes, ServerName]
+    domains: Domains, networks: list[IPv4Network | IPv6Network], own: ServerName, peers: Mapping[bytes, ServerName]
 ) -> Authority:
     """Build a node's zones. In each domain, a server's name has its addresses there, or else all its addresses."""
     hosts = []
     for server in (own, *peers.values()):
-        homes = {each: domains.of(int(each)) if each.version == 4 else domains.default for each in server.addresses}
+        homes = {each: domains.of(int(each)) for each in server.addresses}
         # Addresses at home come first, since an address's first name is its PTR record.
         hosts += [(f"{server.label}.{home}", address) for address, home in homes.items() if home]
         for domain in sorted(domains.all - set(homes.values())):
             hosts += [(f"{server.label}.{domain}", address) for address in homes]
     name_server = f"{own.label}.{domains.default or min(domains.all, default='invalid')}"
-    return Authority(
-        domains.all, (IPv4Network((each.prefix, each.prefix_len)) for each in networks), hosts, name_server
-    )
+    return Authority(domains.all, networks, hosts, name_server)

@@ -8,9 +8,10 @@ import selectors
 import socket
 import time
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from typing import Protocol
 
 from ....console.errors import StartError
@@ -47,30 +48,58 @@ class _Connection:
 class DnsServer:
     """Listens on ``addresses`` from construction until :meth:`close`. Raises :class:`StartError`.
 
-    ``counts``: the queries that were "answered" and "dropped".
+    ``counts``: the queries that were "answered" and "dropped". Any thread may set ``further``: addresses on which to
+    listen as well. ``warn`` is called with the reason if that fails.
     """
 
-    def __init__(self, addresses: Iterable[tuple[str, int]], respond: Respond) -> None:
+    def __init__(
+        self, addresses: Iterable[tuple[str, int]], respond: Respond, warn: Callable[[str], None] = lambda text: None
+    ) -> None:
+        self.further: frozenset[tuple[str, int]] = frozenset()
+        self._warn = warn
         self.counts = {"answered": 0, "dropped": 0}
         self._respond = respond
         self._selector = selectors.DefaultSelector()
-        self._listeners: list[socket.socket] = []
+        self._listeners: dict[tuple[str, int], list[socket.socket]] = {}
+        self._further_open: frozenset[tuple[str, int]] = frozenset()
         self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
         self._queries: Counter[str] = Counter()  # by source, in the current second
         self._second_ends_at = self._cpu_repaid_at = 0.0
         for host, port in addresses:
-            try:
-                self._listen(host, port, socket.SOCK_DGRAM)
-                self._listen(host, port, socket.SOCK_STREAM)
-            except OSError as error:
+            if reason := self._open(host, port):
                 self.close()
-                cure = _CURES.get(error.errno or 0, "correct names.listen")
-                raise StartError(f"cannot answer DNS on {join_address(host, port)}: {error.strerror}; {cure}") from None
+                raise StartError(reason)
+
+    def _open(self, host: str, port: int) -> str:
+        """Listen on UDP and TCP. Returns why that failed, or ""."""
+        try:
+            self._listen(host, port, socket.SOCK_DGRAM)
+            self._listen(host, port, socket.SOCK_STREAM)
+        except OSError as error:
+            self._close(host, port)
+            cure = _CURES.get(error.errno or 0, "correct names.listen")
+            return f"cannot answer DNS on {join_address(host, port)}: {error.strerror}; {cure}"
+        return ""
+
+    def _close(self, host: str, port: int) -> None:
+        for listener in self._listeners.pop((host, port), ()):
+            with contextlib.suppress(KeyError):  # it could not be bound
+                self._selector.unregister(listener)
+            listener.close()
+
+    def follow_further(self) -> None:
+        """Open and close sockets to match ``further``. Once a thread serves, only that one may call this."""
+        before, self._further_open = self._further_open, self.further
+        for address in before - self._further_open:
+            self._close(*address)
+        for address in sorted(self._further_open - before):
+            if reason := self._open(*address):
+                self._warn(reason)
 
     def _listen(self, host: str, port: int, kind: socket.SocketKind) -> None:
         is_ipv6 = ":" in host
         listener = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, kind)
-        self._listeners.append(listener)
+        self._listeners.setdefault((host, port), []).append(listener)
         listener.setblocking(False)
         listener.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)  # the address may appear later during boot
         if is_ipv6:
@@ -90,6 +119,7 @@ class DnsServer:
     def serve(self) -> float:
         """Wait up to a second for DNS queries and answer them. Returns the pause before the next call."""
         started_at = time.thread_time()
+        self.follow_further()
         ready = self._selector.select(_WAIT_S)
         now = time.monotonic()
         if now >= self._second_ends_at:
@@ -105,7 +135,7 @@ class DnsServer:
 
     def close(self) -> None:
         """Close all DNS sockets."""
-        for each in (*self._listeners, *self._connections):
+        for each in (*chain.from_iterable(self._listeners.values()), *self._connections):
             each.close()
         self._selector.close()
 

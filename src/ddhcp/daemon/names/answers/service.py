@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from ipaddress import ip_address
 
@@ -27,10 +27,12 @@ class DnsAnswers:
     """Answers DNS queries on ``listen`` while a thread calls ``server.serve``. Raises :class:`StartError`."""
 
     def __init__(
-        self, listen: Sequence[tuple[str, int]], node: Node, exchange: NameExchange, on_loop: LoopCall
-    ) -> None:
+        self, listen: Sequence[tuple[str, int]], node: Node, exchange: NameExchange, on_loop: LoopCall,
+        warn: Callable[[str], None] = lambda text: None,
+    ) -> None:  # fmt: skip
+        self._listen = listen
         self._zones = Zones()
-        self.server = DnsServer(listen, partial(respond, self._zones))
+        self.server = DnsServer(listen, partial(respond, self._zones), warn)
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
@@ -39,6 +41,20 @@ class DnsAnswers:
         self._sources: object = None  # of the current zones
         self._refresh_at = 0.0
         exchange.dns_addresses = [ip_address(host) for host, _ in listen]
+        self.server.further = self._ipv6_addresses()
+        self.server.follow_further()
+
+    def _ipv6_addresses(self) -> frozenset[tuple[str, int]]:
+        """Return the IPv6 addresses of the client interfaces on which DNS is answered in IPv4, unless any is listed."""
+        if not self._node.config.policy.subnets6 or any(":" in host for host, _ in self._listen):
+            return frozenset()
+        return frozenset(
+            (str(address), port)
+            for own4, own6 in self._exchange.client_addresses()
+            for host, port in self._listen
+            if ip_address(host).is_unspecified or ip_address(host) in own4
+            for address in own6
+        )
 
     def missing_addresses(self) -> list[str]:
         """Return the listen addresses that no interface has. They are served once they appear."""
@@ -54,7 +70,7 @@ class DnsAnswers:
         """Apply changed host names. ``is_complete``: the peers have been polled."""
         self._zones.publish(changes)
         if now >= self._refresh_at or changes:
-            own = self._exchange.server_name()
+            own, self.server.further = self._exchange.server_name(), self._ipv6_addresses()
             networks, peers = self._on_loop(lambda: (served_networks(self._node, own), self._poll_peers(now)))
             if (sources := (domains, networks, own, peers)) != self._sources:
                 self._zones.authority, self._sources = authority(*sources), sources

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
 from ....settings.forwarding_rules import reverse_zones
 from ..table import Name
@@ -13,6 +13,8 @@ from ..table import Name
 Address = IPv4Address | IPv6Address
 Labels = tuple[bytes, ...]  # a domain name in lower case, without the root
 _IN_ADDR = (b"in-addr", b"arpa")
+_IP6, _IP6_DIGITS = (b"ip6", b"arpa"), 32
+_DIGITS = frozenset(b"%x" % digit for digit in range(16))
 _OCTETS = {str(number).encode(): number for number in range(256)}
 
 
@@ -58,7 +60,7 @@ class Authority:
     def __init__(
         self,
         domains: Iterable[str],
-        networks: Iterable[IPv4Network],
+        networks: Iterable[IPv4Network | IPv6Network],
         servers: Iterable[tuple[str, Address]],
         name_server: str,
     ) -> None:
@@ -66,7 +68,7 @@ class Authority:
         self.servers = _Hosts()
         for name, address in servers:
             self.servers.add(labels_of(name), address)
-        self._networks: dict[Labels, list[IPv4Network]] = {labels_of(domain): [] for domain in domains}  # by zone
+        self._networks: dict[Labels, list[IPv4Network | IPv6Network]] = {labels_of(x): [] for x in domains}  # by zone
         self._above_zones = {zone[cut:] for zone in self._networks for cut in range(len(zone))}
         for network in networks:
             for zone in reverse_zones([network]):
@@ -84,6 +86,8 @@ class Authority:
 
     def has_names_below(self, name: Labels) -> bool:
         """Return whether a name in one of the zones is an apex or an empty non-terminal."""
+        if name[-2:] == _IP6 and _DIGITS.issuperset(name[:-2]):
+            return len(name[:-2]) < _IP6_DIGITS
         octets = _octets(name)
         return name in self._above_zones if octets is None else len(octets) < 4
 
@@ -112,7 +116,7 @@ class Zones:
         """Apply changed host names, by address. A name that moves is never seen missing."""
         with self._lock:
             for number, name in changes.items():
-                self._clients.remove(address := IPv4Address(number))
+                self._clients.remove(address := ip_address(number))
                 if name is not None and name.domain:
                     self._clients.add(labels_of(name.fqdn), address)
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import contextlib
 import sqlite3
 from collections.abc import Iterable, Iterator
+from ipaddress import ip_address
 from pathlib import Path
 
 from .records import Registration, UpdateError
 
 _COLUMNS = "fqdn, address, mac, client_id, forward, reverse"
-_SCHEMA = f"CREATE TABLE IF NOT EXISTS registrations ({_COLUMNS}, PRIMARY KEY ({_COLUMNS})) WITHOUT ROWID"
+_TABLES = {4: "registrations", 6: "registrations6"}  # IPv6 addresses are text, which version 0.3 must not read
+_SCHEMA = f"({_COLUMNS}, PRIMARY KEY ({_COLUMNS})) WITHOUT ROWID"
 
 
 class Journal:
@@ -25,13 +27,16 @@ class Journal:
     def load(self) -> list[Registration]:
         """Return all journalled client names that may be in DNS."""
         with self._transaction() as database:
-            return [Registration(*row) for row in database.execute(f"SELECT {_COLUMNS} FROM registrations")]
+            rows = [row for table in _TABLES.values() for row in database.execute(f"SELECT {_COLUMNS} FROM {table}")]
+        return [Registration(fqdn, int(ip_address(address)), *rest) for fqdn, address, *rest in rows]
 
     def write(self, added: Iterable[Registration], removed: Iterable[Registration]) -> None:
         """Add and remove client DNS registrations in the journal, in one durable transaction."""
         with self._transaction() as database:
-            database.executemany(f"DELETE FROM registrations WHERE ({_COLUMNS}) = (?, ?, ?, ?, ?, ?)", removed)
-            database.executemany("INSERT OR IGNORE INTO registrations VALUES (?, ?, ?, ?, ?, ?)", added)
+            for table, row in map(_row, removed):
+                database.execute(f"DELETE FROM {table} WHERE ({_COLUMNS}) = (?, ?, ?, ?, ?, ?)", row)
+            for table, row in map(_row, added):
+                database.execute(f"INSERT OR IGNORE INTO {table} VALUES (?, ?, ?, ?, ?, ?)", row)
 
     @contextlib.contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
@@ -39,8 +44,14 @@ class Journal:
             if self._path is not None:
                 self._path.touch(0o600)
             with contextlib.closing(sqlite3.connect(self._path or ":memory:")) as database, database:
-                database.execute(_SCHEMA)
+                for table in _TABLES.values():
+                    database.execute(f"CREATE TABLE IF NOT EXISTS {table} {_SCHEMA}")
                 yield database
         except (OSError, sqlite3.Error) as error:
             cure = "check the disk, or delete the file if it is damaged"
             raise UpdateError(f"cannot use {self._path} ({error}); {cure}") from None
+
+
+def _row(registration: Registration) -> tuple[str, tuple[object, ...]]:
+    ip = registration.ip
+    return _TABLES[ip.version], (registration.fqdn, int(ip) if ip.version == 4 else str(ip), *registration[2:])

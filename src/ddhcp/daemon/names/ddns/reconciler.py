@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from ....dhcp import FqdnPolicy
+from ..leases import FIRST_IPV6
 from ..table import MAX_NAMES, Name
 from .journal import Journal
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
@@ -30,8 +31,8 @@ NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missin
 class Updates(Protocol):
     """The interface for adding and removing a client's DNS records; see :class:`~.updates.DnsUpdates`."""
 
-    def add(self, registration: Registration, *, is_dynamic: bool) -> None: ...
-    def remove(self, registration: Registration) -> None: ...
+    def add(self, registration: Registration, *, is_dynamic: bool, sibling: Registration | None) -> None: ...
+    def remove(self, registration: Registration, *, sibling: Registration | None) -> None: ...
     def close(self) -> None: ...
 
 
@@ -81,6 +82,7 @@ class Reconciler:
         self._is_complete = False
         self._desired: dict[int, Registration] = {}
         self._journalled: set[Registration] = set()
+        self._by_name: dict[str, set[Registration]] = {}  # the journalled ones with an address record
         self._is_loaded = False
         self._inherited: set[Registration] = set()  # from the previous run, and not yet known to be obsolete
         self._pending: dict[Registration, _Retry] = {}
@@ -117,7 +119,7 @@ class Reconciler:
         for address, name in changes.items():
             self._set_desired(address, self._registration(address, name) if name is not None else None)
         if not self._is_loaded:
-            self._journalled = set(self._journal.load())
+            self._note_journalled(self._journal.load())
             self._inherited, self._is_loaded = set(self._journalled), True
         # Until the peers have been polled, a lease that they renewed while this node was down looks expired.
         if is_complete:
@@ -152,7 +154,23 @@ class Reconciler:
         capacity = max(0, MAX_REGISTRATIONS - len(self._journalled))
         if added := [each for each in self._pending if each not in self._journalled][:capacity]:
             self._journal.write(added, ())
-            self._journalled.update(added)
+            self._note_journalled(added)
+
+    def _note_journalled(self, registrations: list[Registration]) -> None:
+        self._journalled.update(registrations)
+        for each in registrations:
+            if each.forward:
+                self._by_name.setdefault(each.fqdn, set()).add(each)
+
+    def _sibling(self, registration: Registration) -> Registration | None:
+        """Return the name's registration in the other address family, whose DHCID may be the one in DNS.
+
+        The name table gives a name to both families only for one host. A removal may also rely on an obsolete one.
+        """
+        is_ipv6 = registration.address >= FIRST_IPV6
+        others = [each for each in self._by_name.get(registration.fqdn, ()) if (each.address >= FIRST_IPV6) != is_ipv6]
+        desired = next(filter(self._is_desired, others), None)
+        return desired or (None if self._is_desired(registration) else min(others, default=None))
 
     def _due(self, now: float) -> list[Registration]:
         """Select DNS updates: first attempts before retries, removals before additions, and verification last."""
@@ -189,6 +207,9 @@ class Reconciler:
         self._inherited.difference_update(removed)
         for registration in removed:
             del self._pending[registration]
+            self._by_name.get(registration.fqdn, set()).discard(registration)
+            if not self._by_name.get(registration.fqdn, True):
+                del self._by_name[registration.fqdn]
             # A late removal may have deleted records that the address's new registration shares.
             successor = self._desired.get(registration.address)
             if successor is not None and self._verified_at.pop(successor, None) is not None:
@@ -198,12 +219,12 @@ class Reconciler:
         """Add or remove a DNS registration. Returns False after scheduling a retry. Raises :class:`Unreachable`."""
         self._verified_at.pop(registration, None)
         retry = self._pending.setdefault(registration, _Retry())
-        is_desired = self._is_desired(registration)
+        is_desired, sibling = self._is_desired(registration), self._sibling(registration)
         try:
             if is_desired:
-                self._updates.add(registration, is_dynamic=self._is_dynamic(registration.address))
+                self._updates.add(registration, is_dynamic=self._is_dynamic(registration.address), sibling=sibling)
             else:
-                self._updates.remove(registration)
+                self._updates.remove(registration, sibling=sibling)
         except Conflict as conflict:
             if not retry.is_conflict:
                 self._on_conflict(str(conflict), registration)

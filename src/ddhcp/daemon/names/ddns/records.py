@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import NamedTuple
 
 _BY_MAC, _BY_CLIENT_ID, _BY_DUID = range(3)  # identifier types (RFC 4701 3.3)
@@ -29,7 +29,7 @@ class Conflict(Exception):
 
 
 class Registration(NamedTuple):
-    """A client's name in DNS. ``forward`` and ``reverse``: whether ddhcp maintains its A and its PTR record."""
+    """A client's name in DNS. ``forward``, ``reverse``: whether ddhcp maintains its address and PTR records."""
 
     fqdn: str
     address: int
@@ -39,9 +39,9 @@ class Registration(NamedTuple):
     reverse: bool = True
 
     @property
-    def ip(self) -> IPv4Address:
+    def ip(self) -> IPv4Address | IPv6Address:
         """The client's address."""
-        return IPv4Address(self.address)
+        return ip_address(self.address)
 
     def dhcids(self) -> list[bytes]:
         """Return the DHCID values that identify this client; the first is the one to write.

@@ -1,7 +1,10 @@
-"""Add and remove a client's A, PTR and DHCID records with conflict resolution (RFC 4703).
+"""Add and remove a client's A, AAAA, PTR and DHCID records with conflict resolution (RFC 4703).
 
 Each step reads first and writes only a difference, so several nodes can maintain the same record without changing the
 zone's serial. Every write carries prerequisites, so a change between read and write cannot damage another's record.
+
+A name has one DHCID. RFC 4703 5.2 expects a dual-stack host to send its DUID in DHCPv4 too, which most do not. So each
+family accepts the DHCID of its ``sibling``, the same host's registration in the other, and leaves the name to it.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ from functools import partial
 import dns.name
 import dns.rdata
 from dns.rdataclass import IN
-from dns.rdatatype import CNAME, DHCID, PTR, A
+from dns.rdatatype import AAAA, CNAME, DHCID, PTR, A
 
 from .client import DnsClient
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
@@ -25,20 +28,20 @@ class DnsUpdates:
         self._servers = servers
         self._ttl_s = ttl_s
 
-    def add(self, registration: Registration, *, is_dynamic: bool = False) -> None:
+    def add(self, registration: Registration, *, is_dynamic: bool = False, sibling: Registration | None = None) -> None:
         """Ensure that a client's DNS records exist. Raises :class:`Conflict` if a name is taken.
 
         ``is_dynamic``: the address has no reservation, so whatever PTR record it has is that of a former holder.
         """
         if registration.forward:
-            self._on_any_server(self._add_forward, registration)
+            self._on_any_server(partial(self._add_forward, sibling=sibling), registration)
         if registration.reverse:
             self._on_any_server(partial(self._add_reverse, is_dynamic=is_dynamic), registration)
 
-    def remove(self, registration: Registration) -> None:
+    def remove(self, registration: Registration, *, sibling: Registration | None = None) -> None:
         """Remove those DNS records that still belong to the client."""
         if registration.forward:
-            self._on_any_server(_remove_forward, registration)
+            self._on_any_server(partial(self._remove_forward, sibling=sibling), registration)
         if registration.reverse:
             self._on_any_server(_remove_reverse, registration)
 
@@ -58,9 +61,9 @@ class DnsUpdates:
             raise errors[0]
         raise UpdateError(str(next(error for error in errors if not isinstance(error, NoZone))))
 
-    def _add_forward(self, server: DnsClient, registration: Registration) -> None:
-        name, address = dns.name.from_text(registration.fqdn), dns.rdata.from_text(IN, A, str(registration.ip))
-        dhcid = _find_dhcid(server, name, registration)
+    def _add_forward(self, server: DnsClient, registration: Registration, *, sibling: Registration | None) -> None:
+        name, address = dns.name.from_text(registration.fqdn), _address_record(registration)
+        dhcid = _find_dhcid(server, name, registration, sibling)
         if dhcid is None:  # RFC 4703 5.3.1
             update = server.new_update(name)
             update.absent(name)
@@ -68,8 +71,8 @@ class DnsUpdates:
             update.add(name, self._ttl_s, _new_dhcid(registration))
             if server.commit(update):
                 return
-            dhcid = _find_dhcid(server, name, registration)  # another node may just have added it
-        if server.lookup(name, A) == [address]:
+            dhcid = _find_dhcid(server, name, registration, sibling)  # another node may just have added it
+        if server.lookup(name, address.rdtype) == [address]:
             return
         if dhcid is not None:  # RFC 4703 5.3.2
             update = server.new_update(name)
@@ -99,23 +102,27 @@ class DnsUpdates:
         if not server.commit(update) and target not in server.lookup(name, PTR):
             raise Conflict(registration.ip.reverse_pointer)
 
-
-def _remove_forward(server: DnsClient, registration: Registration) -> None:
-    """Delete the A record, then the DHCID if the client has no address left (RFC 4703 5.5)."""
-    name = dns.name.from_text(registration.fqdn)
-    if (dhcid := _find_dhcid(server, name, registration)) is None:
-        server.require_primary(name)
-        return
-    update = server.new_update(name)
-    update.present(name, dhcid)
-    update.delete(name, A, str(registration.ip))
-    server.commit(update)
-    update = server.new_update(name)
-    update.present(name, dhcid)
-    update.absent(name, A)
-    update.absent(name, "AAAA")
-    update.delete(name, DHCID)
-    server.commit(update)
+    def _remove_forward(self, server: DnsClient, registration: Registration, *, sibling: Registration | None) -> None:
+        """Delete the address record, then the DHCID if the client has no address left (RFC 4703 5.5)."""
+        name = dns.name.from_text(registration.fqdn)
+        if (dhcid := _find_dhcid(server, name, registration, sibling)) is None:
+            server.require_primary(name)
+            return
+        update = server.new_update(name)
+        update.present(name, dhcid)
+        update.delete(name, _address_record(registration))
+        server.commit(update)
+        update = server.new_update(name)
+        update.present(name, dhcid)
+        update.absent(name, A)
+        update.absent(name, AAAA)
+        update.delete(name, DHCID)
+        if not server.commit(update) and sibling is not None and dhcid.to_digestable() not in sibling.dhcids():
+            update = server.new_update(name)
+            update.present(name, dhcid)
+            update.present(name, _address_record(sibling))
+            update.replace(name, self._ttl_s, _new_dhcid(sibling))
+            server.commit(update)
 
 
 def _remove_reverse(server: DnsClient, registration: Registration) -> None:
@@ -130,9 +137,13 @@ def _remove_reverse(server: DnsClient, registration: Registration) -> None:
     server.commit(update)
 
 
-def _find_dhcid(server: DnsClient, name: dns.name.Name, registration: Registration) -> dns.rdata.Rdata | None:
-    """Return the DHCID record at ``name`` if it identifies this client."""
-    own = registration.dhcids()
+def _address_record(registration: Registration) -> dns.rdata.Rdata:
+    return dns.rdata.from_text(IN, A if registration.ip.version == 4 else AAAA, str(registration.ip))
+
+
+def _find_dhcid(server: DnsClient, name: dns.name.Name, *registrations: Registration | None) -> dns.rdata.Rdata | None:
+    """Return the DHCID record at ``name`` if it identifies the client of one of the registrations."""
+    own = [dhcid for each in registrations if each is not None for dhcid in each.dhcids()]
     return next((dhcid for dhcid in server.lookup(name, DHCID) if dhcid.to_digestable() in own), None)
 
 

@@ -1,0 +1,191 @@
+"""Host names of DHCPv6 clients: beside those of DHCPv4, between nodes, in files and in DNS answers."""
+
+from __future__ import annotations
+
+import socket
+import sqlite3
+from contextlib import closing
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+import dns.message
+import dns.rcode
+import pytest
+from test_dns_answers import ask, values
+from test_names import memo
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import Policy, Profile, Reservation, Subnet6
+from ddhcp.daemon.host_names import HostNames
+from ddhcp.daemon.names import messages
+from ddhcp.daemon.names.answers.authority import authority
+from ddhcp.daemon.names.answers.server import DnsServer
+from ddhcp.daemon.names.answers.zones import Zones
+from ddhcp.daemon.names.collector import NameCollector
+from ddhcp.daemon.names.ddns.journal import Journal
+from ddhcp.daemon.names.ddns.records import Registration
+from ddhcp.daemon.names.exchange import NameExchange
+from ddhcp.daemon.names.first_use import FirstUseTimes
+from ddhcp.daemon.names.hosts_file import format_entry
+from ddhcp.daemon.names.leases import DUID_PREFIX, LocalLeases, NamedLease
+from ddhcp.daemon.names.messages import Presence, ServerName
+from ddhcp.daemon.names.poller import PeerPoller
+from ddhcp.daemon.names.table import Name, NameTable
+from ddhcp.dhcp6 import constants as c
+from ddhcp.swarm import MAX_MEMO_BYTES
+from support.dhcp6 import SUBNET, Client6, Lan6, address, prefix
+
+MAC, OTHER_MAC, UNKNOWN = b"\2\0\0\0\0\1", b"\2\0\0\0\0\2", b"\1\0\0\0\0\3"
+FOUR, NEW_FOUR, SIX, NEW_SIX = 0x0A000009, 0x0A00000A, address("2001:db8:1::9"), address("2001:db8:1::a")
+
+
+class Names:
+    """The name collection of one server of a virtual LAN."""
+
+    def __init__(self, lan: Lan6, number: int) -> None:
+        self.lan, node = lan, lan.nodes[number]
+        self.sent: list[e.SendMemo] = []
+        leases = LocalLeases(node, HostNames(node.reservations()).configured, lambda: lan.now)
+        self.exchange = NameExchange(node, leases, self.sent.append, lambda: True)
+        self.collector = NameCollector(
+            node, self.exchange, lambda work: work(), default_domain="lan", first_use_path=None
+        )
+
+    def published(self) -> dict[str, str]:
+        self.lan.run_for(5)
+        self.collector.update(self.lan.now)
+        return {str(ip_address(number)): name.fqdn for number, name in self.collector.names.items()}
+
+    def answer(self, request: messages.Message) -> messages.NamesReply:
+        self.exchange.receive(memo(messages.encode(request, 0)), self.lan.now)
+        assert len(self.sent[-1].data) <= MAX_MEMO_BYTES
+        reply = messages.decode(self.sent[-1].data, 0)
+        assert isinstance(reply, messages.NamesReply)
+        return reply
+
+
+def called(lan: Lan6, name: str, **settings: object) -> Client6:
+    return lan.client(options={c.OPT_CLIENT_FQDN: bytes((1, len(name))) + name.encode()}, **settings)
+
+
+def test_the_partner_publishes_the_address_but_not_the_prefix_until_the_release() -> None:
+    lan = Lan6()
+    client, partner = called(lan, "laptop", at=0), Names(lan, 1)
+    held, _ = client.boot()
+    assert partner.published() == {held: "laptop.lan"}
+    lan.kill(0)
+    client.at = None
+    client.rebind()
+    assert partner.published() == {held: "laptop.lan"}
+    client.send(c.RELEASE)
+    assert partner.published() == {}
+
+
+def test_reservations_give_names_and_subnets_give_domains() -> None:
+    hosts = (Reservation((MAC,), hostname=b"desk"), Reservation(duids=(b"off",), address6=SIX, hostname=b"printer"))
+    subnet = Subnet6(SUBNET.network, profile=Profile({15: b"hall.lan"}))
+    lan = Lan6(1, policy=Policy(subnets6=(subnet,), reservations=hosts))
+    (held,) = called(lan, "other").boot()
+    assert Names(lan, 0).published() == {held: "desk.hall.lan", "2001:db8:1::9": "printer.hall.lan"}
+
+
+def test_a_peer_fetches_all_pages_but_version_0_3_gets_no_ipv6() -> None:
+    lan = Lan6(1)
+    expected = {called(lan, label, kinds=(c.OPT_IA_NA,)).boot()[0]: label for label in (f"{n:x<60}" for n in range(20))}
+    names = Names(lan, 0)
+    poller = PeerPoller(lambda peer, request: poller.receive(peer, names.answer(request)))
+    assert {str(ip_address(each.address)): each.label for each in poller.poll([b"p"], [])[b"p"]} == expected
+    reply = names.answer(messages.NamesRequest(1, 0))
+    assert (reply.leases, names.answer(messages.NamesRequest(2, reply.cursor))) == ((), messages.NamesReply(2, 0))
+
+
+def test_a_slot_that_version_0_3_lists_is_no_address() -> None:
+    leases = (NamedLease(0xE1020304, "pc", MAC), NamedLease(FOUR, "pc", MAC))
+    reply = messages.decode(messages.encode(messages.NamesReply(1, 0, leases), 0), 0)
+    assert isinstance(reply, messages.NamesReply)
+    assert [each.address for each in reply.leases] == [FOUR]
+
+
+def table_with(*leases: tuple[int, bytes, bytes]) -> NameTable:
+    table = NameTable(FirstUseTimes())
+    for at, (number, mac, duid) in enumerate(leases, 100):
+        table.put(NamedLease(number, "pc", mac, duid and DUID_PREFIX + duid, renewed_at=at), "lan", at)
+    table.resolve()
+    return table
+
+
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize(
+    ("duid_in_ipv4", "mac_in_ipv6", "is_one_host"),
+    [(b"", MAC, True), (b"duid", OTHER_MAC, True), (b"", UNKNOWN, True), (b"", OTHER_MAC, False)],
+)
+def test_only_one_host_has_both_records(step: int, duid_in_ipv4: bytes, mac_in_ipv6: bytes, is_one_host: bool) -> None:
+    leases = [(FOUR, MAC, duid_in_ipv4), (SIX, mac_in_ipv6, b"duid")][::step]
+    table = table_with(*leases)
+    assert table.names.keys() == ({FOUR, SIX} if is_one_host else {leases[0][0]})
+    assert bool(table.rankings()) != is_one_host
+    assert messages.decode(messages.encode(table.rankings(), 0), 0) == table.rankings()
+
+
+def test_both_records_pass_to_the_next_host_if_the_holder_is_gone() -> None:
+    table = table_with((SIX, MAC, b"old"), (FOUR, MAC, b""), (NEW_SIX, OTHER_MAC, b"new"), (NEW_FOUR, OTHER_MAC, b""))
+    assert table.names.keys() == {FOUR, SIX}
+    assert [query.address for query, _ in table.presence_queries(200)] == [FOUR]
+    table.note_presence(Presence(FOUR, MAC, 200, is_present=False))
+    table.resolve()
+    assert table.names.keys() == {NEW_FOUR, NEW_SIX}
+
+
+def test_hosts_file_formats() -> None:
+    assert format_entry(Name("pc", "lan", MAC), SIX, "hosts") == "2001:db8:1::9\tpc.lan pc\n"
+    assert 'local-data: "pc.lan. 60 IN AAAA 2001:db8:1::9"' in format_entry(Name("pc", "lan", MAC), SIX, "unbound")
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "rcode", "expected"),
+    [
+        ("pc.lan", "AAAA", "NOERROR", ["2001:db8:1::9"]),
+        ("pc.lan", "A", "NOERROR", ["10.0.0.9"]),
+        (ip_address(SIX).reverse_pointer.upper(), "PTR", "NOERROR", ["pc.lan."]),
+        (ip_address(SIX).reverse_pointer[8:], "PTR", "NOERROR", []),
+        (ip_address(NEW_SIX).reverse_pointer, "PTR", "NXDOMAIN", []),
+        (ip_address("2001:db8:1:3::1").reverse_pointer, "PTR", "NXDOMAIN", []),
+        (ip_address("2001:db8:1:4::1").reverse_pointer, "PTR", "REFUSED", []),
+    ],
+)
+def test_dns_answers(name: str, kind: str, rcode: str, expected: list[str]) -> None:
+    domains = Names(Lan6(1, policy=Policy(subnets6=(Subnet6(prefix("2001:db8:1::/62")),))), 0).collector.domains
+    zones = Zones()
+    zones.authority = authority(domains, [ip_network("2001:db8:1::/62")], ServerName("attic", ()), {})
+    zones.publish(dict.fromkeys((FOUR, SIX), Name("pc", "lan", MAC)))
+    zones.is_complete = True
+    response = ask(dns.message.make_query(name, kind), zones)
+    assert (dns.rcode.to_text(response.rcode()), values(response)) == (rcode, expected)
+
+
+def test_further_addresses_come_and_go_and_a_taken_one_is_reported() -> None:
+    warnings: list[str] = []
+    with (
+        socket.create_server(("127.0.0.1", 0)) as taken,
+        closing(DnsServer([], lambda wire, is_tcp: wire, warnings.append)) as server,
+    ):
+        free = ("127.0.0.2", taken.getsockname()[1])
+        server.further = frozenset((free, taken.getsockname()))
+        server.follow_further()
+        assert ["another program" in each for each in warnings] == [True]
+        socket.create_connection(free).close()
+        server.further = frozenset()
+        server.follow_further()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(free)
+
+
+def test_the_journal_keeps_ipv6_where_version_0_3_does_not_look(tmp_path: Path) -> None:
+    both = [Registration("pc.lan", FOUR, MAC), Registration("pc.lan", SIX, MAC, DUID_PREFIX + b"duid")]
+    journal = Journal(tmp_path / "journal")
+    journal.write(both, ())
+    assert journal.load() == both
+    with closing(sqlite3.connect(tmp_path / "journal")) as database:
+        assert database.execute("SELECT address FROM registrations").fetchall() == [(FOUR,)]
+    journal.write((), both)
+    assert journal.load() == []
