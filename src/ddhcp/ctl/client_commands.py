@@ -43,11 +43,14 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
-    macs = client.macs()
-    mac, address = macs[0], options.address or client.address
+    macs = client.devices()
+    mac, address = macs[0], options.address or client.address or client.address6
     if address is None:
         reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
         address, mac = next(iter(reserved or client.addresses_of(macs)), (None, mac))
+    if address is None and not options.name:
+        leased = [row["address"] for row in client.leases6 if row["state"] == "leased"]
+        address = min(leased, key=lambda each: "/" in each, default=None)
     if address is None and not options.name:
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
     reply = daemon.ask("reserve-host", mac=mac, address=address, name=options.name, device_name=client.name)
@@ -65,9 +68,9 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
     address, held = client.address or client.address6, "held" if client.address else "held6"
     if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
         return _report(options, daemon.ask("unreserve", address=address), f"{address} may be leased again")
-    mac = client.macs(prefer_reservation=True)[0]
-    reply = daemon.ask("unreserve-host", mac=mac, address=client.address)
-    return _report(options, reply, f"Removed the reservation of {mac}.")
+    mac = client.devices(prefer_reservation=True)[0]
+    reply = daemon.ask("unreserve-host", mac=mac, address=address)
+    return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
 
 
 def _list(daemon: Daemon, options: argparse.Namespace) -> Object:

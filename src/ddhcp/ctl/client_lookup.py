@@ -44,6 +44,9 @@ class ClientLookup:
         """The client's host reservations, including those from the shared configuration that this node overrides."""
         found = self._daemon.reservations(self._subject)
         rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
+        if self.address6 or self.duid:
+            given = self.address6 or self.duid
+            return [row for row in rows if given in (row.get("address6"), row.get("prefix"), *row.get("duids", ()))]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
     def _leases(self, subject: str) -> list[Object]:
@@ -76,6 +79,18 @@ class ClientLookup:
             listed = ", ".join(f"{macs[0]} ({address})" for macs, address in list(devices.items())[:_MAX_LISTED])
             raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
         return list(next(iter(devices)))
+
+    def devices(self, *, prefer_reservation: bool = False) -> list[str]:
+        """Like :meth:`macs`, but return a DUID if that was given, or is all that identifies the device."""
+        if self.duid:
+            return [self.duid]
+        is_reserved_by_duid = self.reservations and not any(row["macs"] for row in self.reservations)
+        if is_reserved_by_duid or not self._devices(prefer_reservation=prefer_reservation):
+            reserved = {duid for row in self.reservations for duid in row.get("duids", ())[:1]}
+            duids = reserved if self.reservations else {row["duid"] for row in self.leases6 if row["duid"]}
+            if len(duids) == 1:
+                return list(duids)
+        return self.macs(prefer_reservation=prefer_reservation)
 
     def known_macs(self) -> list[str]:
         """Return the MAC addresses of the matching device; none if there are none or several."""

@@ -25,6 +25,7 @@ def add_client_commands(add: AddCommand) -> None:
         "  ddhcpctl reserve                       list reservations and held addresses\n"
         "  ddhcpctl reserve laptop                reserve its current address\n"
         "  ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer\n"
+        "  ddhcpctl reserve printer 2001:db8:1::9 also an IPv6 address or prefix\n"
         "  ddhcpctl reserve --remove printer\n"
         "  ddhcpctl reserve --import hosts.csv    columns: mac, address, name\n"
         "  ddhcpctl reserve --csv > hosts.csv\n"

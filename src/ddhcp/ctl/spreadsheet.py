@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TextIO
 
+from ..control_protocol.ipv6_subjects import prefix_text, read_prefix
 from ..settings.addresses import read_ipv4, read_mac
 from ..settings.toml_syntax import decode
 from .connection import CtlError
@@ -158,7 +159,8 @@ def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
 def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
     columns: dict[str, int] = {}
     for at, cell in enumerate(cells):
-        kind = "address" if re.fullmatch(r"\d+(\.\d+){3}", cell) else "mac" if read_mac(cell) else "name"
+        is_address = re.fullmatch(r"\d+(\.\d+){3}", cell) or read_prefix(cell)
+        kind = "address" if is_address else "mac" if read_mac(cell) else "name"
         if kind != "name" or not cell.isdigit():
             columns.setdefault(kind, at)
     return columns
@@ -168,11 +170,12 @@ def _host(mac: str, address: str = "", name: str = "") -> dict[str, str]:
     octets, ipv4 = None if read_ipv4(mac) else read_mac(mac), read_ipv4(address)
     if octets is None:
         raise ValueError(f"{mac[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
-    if address and ipv4 is None:
-        raise ValueError(f"{address[:40]!r} is not an IPv4 address")
+    ipv6 = read_prefix(address)
+    if address and ipv4 is None and ipv6 is None:
+        raise ValueError(f"{address[:40]!r} is not an {'IPv6' if ':' in address else 'IPv4'} address")
     if not _HOST_NAME.fullmatch(name):
         raise ValueError(f"{name[:70]!r} is not a host name; use up to 63 letters, digits and hyphens")
-    return {"mac": octets.hex(":"), "address": str(ipv4 or ""), "name": name}
+    return {"mac": octets.hex(":"), "address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
 
 
 def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
@@ -181,11 +184,18 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
     Return how many were left out because they are denied or have no MAC address.
     """
     rows = [
-        (host["macs"][0], host["address"], host.get("hostname")) if host["macs"] and not host["deny"] else None
+        (host["macs"][0], address, host.get("hostname")) if host["macs"] and not host["deny"] else None
         for host in hosts
+        for address in _addresses(host)
     ]
     write(file, ("mac", "address", "name"), sorted(filter(None, rows), key=str))
     return rows.count(None)
+
+
+def _addresses(host: Mapping[str, Any]) -> list[str | None]:
+    """Return what a host's rows have in the address column: one row for each address and prefix."""
+    given = [host[name] for name in ("address", "address6", "prefix") if host.get(name)]
+    return given if given and host["macs"] and not host["deny"] else [None]
 
 
 def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: bool = False) -> None:

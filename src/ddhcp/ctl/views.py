@@ -395,13 +395,18 @@ def reservations(found: Object) -> RenderableType:
     if hosts:
         result = table("host", "address", "MAC addresses")
         for host in hosts:
-            what = "denied" if host["deny"] else host["address"] or "any"
-            result.add_row(text(host["name"]), text(what), text(", ".join(host["macs"])))
+            what = _reserved(host)
+            result.add_row(text(host["name"]), text(what), text(", ".join(host["macs"] or host.get("duids", ()))))
         parts += [Text("Local reservations:", "bold"), result, Text("")]
-    if found.get("shared"):
+    by_duid = [
+        host | {"mac": host["duids"][0], "name": host["hostname"], "in_force": True}
+        for host in found["hosts"]
+        if host.get("shared") and host.get("duids") and not host["macs"]
+    ]
+    if shared := [*found.get("shared", ()), *by_duid]:
         result = table("device", "address", "name", "")
-        for host in found["shared"]:
-            what = "denied" if host.get("deny") else host["address"] or "any"
+        for host in shared:
+            what = _reserved(host)
             why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
             result.add_row(
                 text(host["mac"]), text(what), text(host["name"] or host.get("device_name")), text(why, "yellow")
@@ -409,6 +414,11 @@ def reservations(found: Object) -> RenderableType:
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
+
+
+def _reserved(host: Object) -> str:
+    given = filter(None, map(host.get, ("address", "address6", "prefix")))
+    return "denied" if host.get("deny") else ", ".join(given) or "any"
 
 
 def history(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableType:

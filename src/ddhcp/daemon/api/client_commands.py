@@ -7,18 +7,19 @@ from dataclasses import replace
 from ipaddress import IPv4Address
 from typing import Final
 
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
 from ...settings import dhcp
+from ...settings.addresses6 import is_ipv6
 from ...swarm import MAX_NAME_BYTES
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.messages import Client
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
-from ..shared_config.records import MAX_ENTRIES, Changes, RecordMap
+from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap
 from .arguments import (
     MAX_SEARCH,
     Answer,
@@ -32,7 +33,7 @@ from .arguments import (
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .families import leasable_argument
 from .reservation_list import ReservationList
-from .rows import binding_fields, hostname_text, mac_text, node_text
+from .rows import ETHERNET_SIZE, binding_fields, hostname_text, mac_text, node_text
 
 _MAX_CLIENT_ID_DIGITS: Final = 510
 
@@ -54,7 +55,7 @@ class ClientCommands:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
-        device_name = "" if host.name else self._device_name(host.mac, arguments)
+        device_name = "" if host.name or host.is_duid else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
             address = int(host.address)
@@ -82,19 +83,17 @@ class ClientCommands:
         return given if given and isinstance(given, str) else self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
-        mac, name, inspect = (
-            mac_argument(arguments, "mac"),
-            string_argument(arguments, "name", MAX_NAME_BYTES),
-            self._node.inspect,
-        )
+        device, name = _device(arguments), string_argument(arguments, "name", MAX_NAME_BYTES)
         if not name.isascii() or " " in name:
             raise RequestError(f"{name!r} is not a host name; use the letters a to z, digits and hyphens")
-        if arguments.get("address") in (None, ""):
-            return edits.HostEdit(mac, None, name)
-        address = address_argument(arguments, "address")
-        if inspect.is_reserved(address) and not inspect.is_for_a_host(address):
-            raise RequestError(f"{dotted(address)} belongs to a server or router, or is held back", "conflict")
-        return edits.HostEdit(mac, IPv4Address(address), name)
+        address, inspect = _reserved(arguments), self._node.inspect
+        if (
+            isinstance(address, IPv4Address)
+            and inspect.is_reserved(int(address))
+            and not inspect.is_for_a_host(int(address))
+        ):
+            raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
+        return edits.HostEdit(device, address, name, is_duid=len(device) != ETHERNET_SIZE)
 
     def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
         """Add or update many reservations at once. An error names the ``label`` of its row and changes nothing."""
@@ -116,20 +115,19 @@ class ClientCommands:
             return changes
 
         def name_row(error: Exception) -> Exception:
-            key, _, reason = str(error).partition(": ")
+            key, _, reason = str(error).removeprefix(IPV6).partition(": ")
             return RequestError(f"{label_of[key]}: {reason}") if key in label_of else error
 
         return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address``."""
-        mac = mac_argument(arguments, "mac")
-        address = IPv4Address(address_argument(arguments, "address")) if arguments.get("address") else None
+        mac, address = _device(arguments), _reserved(arguments)
 
         def make(shared: RecordMap) -> Changes:
             changes = edits.unreserve(shared.values, mac, address)
             if not changes:
-                raise RequestError(f"{mac_text(mac)} has no shared reservation", "not-found")
+                raise RequestError(f"{mac.hex(':').upper()} has no shared reservation", "not-found")
             return changes
 
         return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows()})
@@ -181,6 +179,24 @@ class ClientCommands:
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
         return settled(_released_fields(client))
+
+
+def _device(arguments: Arguments) -> bytes:
+    """Read the argument ``mac`` of a reservation, which may also be a DUID."""
+    return read_duid(string_argument(arguments, "mac", MAX_SUBJECT)) or mac_argument(arguments, "mac")
+
+
+def _reserved(arguments: Arguments) -> edits.Reserved | None:
+    """Read the argument ``address`` of a reservation: an IPv4 or IPv6 address, or a prefix to delegate."""
+    given = arguments.get("address")
+    if given in (None, ""):
+        return None
+    if not is_ipv6(given):
+        return IPv4Address(address_argument(arguments, "address"))
+    found = read_prefix(string_argument(arguments, "address", MAX_SUBJECT))
+    if found is None:
+        raise RequestError('"address" must be an IP address such as 2001:db8:1::5, or a prefix such as 2001:db8::/56')
+    return found if found.num_addresses > 1 else found.network_address
 
 
 def _released_fields(client: Client) -> Answer:

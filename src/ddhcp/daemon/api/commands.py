@@ -483,7 +483,7 @@ class Api:
 
         ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
         """
-        skip, about = int_argument(arguments, "skip", 0, MAX_NUMBER), string_argument(arguments, "about", MAX_SEARCH)
+        skip, about = int_argument(arguments, "skip", 0, MAX_NUMBER), string_argument(arguments, "about", MAX_SUBJECT)
         hosts = self._hosts.about(about) if about else self._node.reservations()
         end = skip + MAX_PAGE
         shared, denied = self._hosts.rows(skip, only_inactive=bool(about)), self._hosts.denied(skip)

@@ -4,22 +4,31 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
+from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, dotted
+from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
 from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
-from ..shared_config import labels
+from ..shared_config import dual_stack, labels
 from ..shared_config.entries import DENY, RESERVATION, reserved_address, try_parse
 from ..shared_config.manager import ConfigManager
+from ..shared_config.records import IPV6, Values
 from .arguments import Answer, RequestError
 from .rows import ETHERNET_SIZE, hostname_text, mac_text
 
 MAX_SHOWN: Final = 1000
+
+
+def _whole(key: str, values: Values) -> Any:
+    """Parse a shared reservation with its IPv6 part; None if there is no valid one."""
+    parts = {each: fields for each in (key, IPV6 + key) if (fields := try_parse(each, values.get(each)))}
+    return dual_stack.join(parts).get(key)
 
 
 class ReservationList:
@@ -31,7 +40,12 @@ class ReservationList:
         self._recent = recent
 
     def about(self, subject: str) -> Sequence[Reservation]:
-        """Return the reservations in force that have this address, MAC address or name."""
+        """Return the reservations in force that have this address, prefix, MAC address, DUID or name."""
+        if (found := read_prefix(subject)) is not None:
+            given = Prefix(int(found.network_address), found.prefixlen)
+            return [x for x in self._node.reservations() if given.first == x.address6 or given == x.prefix6]
+        if (duid := read_duid(subject)) is not None:
+            return [host for host in self._node.reservations() if duid in host.duids]
         address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
         number = -1 if address is None else int(address)
         return [
@@ -45,13 +59,16 @@ class ReservationList:
     def rows(self, skip: int = 0, *, only_inactive: bool = False) -> list[Answer]:
         """Return a page of the shared reservations that have a MAC address."""
         values, inactive = self._manager.shared.values if self._manager.is_enabled else {}, self._manager.inactive()
-        keys = sorted(inactive.keys() & values.keys() if only_inactive else values)
-        parsed = ((key, try_parse(key, values[key])) for key in keys if key.startswith(RESERVATION))
+        inactive = {key.removeprefix(IPV6): why for key, why in inactive.items()}
+        subjects = {key.removeprefix(IPV6) for key in (inactive if only_inactive else values)}
+        parsed = ((key, _whole(key, values)) for key in sorted(subjects) if key.startswith(RESERVATION))
         hosts = ((key, fields) for key, fields in parsed if fields and fields.get("mac"))
         return [
             {
                 "mac": mac_text(fields["mac"][0]),
                 "address": str(fields["address"]) if "address" in fields else None,
+                "address6": str(fields["address6"]) if "address6" in fields else None,
+                "prefix": str(fields["prefix"]) if "prefix" in fields else None,
                 "name": fields.get("hostname"),
                 "device_name": labels.name_of(self._manager.shared, fields["mac"][0]),
                 "deny": fields.get("deny", False),

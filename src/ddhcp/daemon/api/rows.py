@@ -9,6 +9,7 @@ from ...core import Pool, dotted
 from ...core.identity import peer
 from ...core.inspection.tables import Inspection
 from ...core.ipv6.binding import Binding6
+from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
@@ -133,6 +134,9 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
         "hostname": hostname_text(reservation.hostname),
         "deny": reservation.deny,
         "shared": reservation.is_shared,
+        "address6": None if reservation.address6 is None else str(Prefix(reservation.address6)),
+        "prefix": None if reservation.prefix6 is None else str(reservation.prefix6),
+        "duids": [duid.hex(":") for duid in reservation.duids],
     }
 
 

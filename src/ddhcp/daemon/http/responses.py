@@ -409,10 +409,12 @@ SUBNET_SETTINGS = response(
 )
 
 _HELD = array(ipv4(), "Addresses that an operator withholds from allocation")
+_RESERVED6 = {"address6": nullable(string(format="ipv6")), "prefix": nullable(string("The prefix to delegate"))}
 _SHARED_HOSTS = array(
     record(
         mac=MAC,
         address=nullable(ipv4()),
+        **_RESERVED6,
         name=nullable(string()),
         deny=boolean(),
         device_name=nullable(string("The name that the device had when it was reserved")),
@@ -433,7 +435,9 @@ RESERVATIONS = response(
             name=string(),
             hostname=nullable(string()),
             address=nullable(ipv4()),
+            **_RESERVED6,
             macs=array(MAC),
+            duids=array(string()),
             deny=boolean(),
             shared=boolean(),
         ),

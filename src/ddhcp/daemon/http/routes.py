@@ -9,7 +9,7 @@ from ..api.arguments import MAX_NUMBER, MAX_SEARCH
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
 from . import responses, spreadsheets
 from .endpoint import Endpoint
-from .json_schema import boolean, csv_file, integer, ipv4, mapping, record, string, unsigned, with_optional
+from .json_schema import boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
 from .queries import FAMILIES, Queries
 
 PREFIX = "/api/v1"
@@ -26,6 +26,7 @@ _STATE = string("Only leases in this state", enum=list(LEASE_STATES))
 _ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
 _FAMILY = string("IPv4 leases, DHCPv6 leases, or both", enum=list(FAMILIES), default="4")
 _MAC = {"mac": responses.MAC}
+_DEVICE = {"mac": string("MAC address or DUID")}
 _CODE = {"code": responses.OPTION_CODE}
 _SUBJECT = {"subject": string("IP address, delegated prefix, MAC address, DUID or host name", minLength=1)}
 _NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
@@ -130,10 +131,11 @@ ENDPOINTS = (
         body=csv_file("Columns mac, address and name"), errors=(409,),
     ),
     Endpoint(
-        "PUT", "/hosts/{mac}", "reserve-host", "Add or change a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
+        "PUT", "/hosts/{mac}", "reserve-host", "Add or change a reservation on all nodes", responses.SHARED_HOSTS,
+        _DEVICE,
         body=with_optional(
             record(),
-            address=ipv4("Unchanged if omitted"),
+            address=string("IPv4 address, IPv6 address or prefix; the other kinds are unchanged"),
             name=string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
             replace=boolean("Clear omitted fields"),
             old_mac=string("Move the reservation from this MAC address"),
@@ -142,7 +144,7 @@ ENDPOINTS = (
     ),
     Endpoint(
         "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS,
-        {**_MAC, "address": ipv4("Only the reservation of this address")}, errors=(409,),
+        {**_DEVICE, "address": string("Only the reservation of this address or prefix")}, errors=(409,),
     ),
     Endpoint(
         "POST", "/peers/{node}/down", "peer-down", "Declare an unreachable peer down", responses.PEER_DOWN,

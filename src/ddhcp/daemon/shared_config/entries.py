@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from functools import lru_cache
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
@@ -121,10 +121,10 @@ def try_parse(key: str, value: str | None) -> Any:
         return None
 
 
-def reserved_address(key: str, value: str | None) -> IPv4Address | None:
+def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address | None:
     """Return the address that a shared configuration entry reserves, if any."""
-    fields = try_parse(key, value) if key.startswith(RESERVATION) else None
-    return fields.get(dhcp.HOST_ADDRESS.name) if fields else None
+    fields = try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None
+    return (fields.get(dhcp.HOST_ADDRESS.name) or fields.get(dhcp.HOST_ADDRESS6.name)) if fields else None
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
