@@ -24,6 +24,7 @@ from ddhcp.daemon.names.answers.zones import Zones
 from ddhcp.daemon.names.collector import NameCollector
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
+from ddhcp.daemon.names.directory import Directory
 from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.first_use import FirstUseTimes
 from ddhcp.daemon.names.hosts_file import format_entry
@@ -134,6 +135,17 @@ def test_both_records_pass_to_the_next_host_if_the_holder_is_gone() -> None:
     table.note_presence(Presence(FOUR, MAC, 200, is_present=False))
     table.resolve()
     assert table.names.keys() == {NEW_FOUR, NEW_SIX}
+
+
+@pytest.mark.parametrize(("mac", "named"), [(MAC, {FOUR, SIX}), (OTHER_MAC, {SIX})])
+def test_a_name_reserved_for_a_duid_is_also_that_of_the_hosts_ipv4_lease(mac: bytes, named: set[int]) -> None:
+    directory, table = Directory(), NameTable(FirstUseTimes())
+    directory.set_reservations([Reservation(duids=(b"duid",), address6=SIX, hostname=b"pc")])
+    directory.set_local({SIX: NamedLease(SIX, "pc", MAC, is_configured=True), FOUR: NamedLease(FOUR, "pc", mac)}, ())
+    table.protect({"pc": frozenset()})
+    for lease in filter(None, directory.take_changed().values()):
+        table.put(lease, "lan", 0)
+    assert table.resolve().keys() == named
 
 
 def test_hosts_file_formats() -> None:

@@ -47,6 +47,7 @@ class NamedLease:
     fqdn_flags: int = -1
     renewed_at: float = -math.inf
     expires_at: float = math.inf
+    holder_mac: bytes = b""  # of a reservation: the MAC in its address's lease, which it need not list
 
     @property
     def is_ipv6(self) -> bool:

@@ -61,13 +61,17 @@ class _Candidate:
     presence: Presence | None = None  # the latest probe's result
     is_refusal_reported: bool = False
 
-    def is_same_host(self, other: _Candidate) -> bool:
-        """Whether a lease of the other address family is this host's. Without a MAC address, the name must do."""
+    def is_sibling(self, other: _Candidate) -> bool:
+        """Whether a lease is this host's in the other address family. Without a MAC address, the name must do."""
         ours, theirs = self.lease, other.lease
+        if ours.is_ipv6 == theirs.is_ipv6:
+            return False
+        has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
+        if has_same_id or (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac):
+            return True
         if ours.is_configured or theirs.is_configured:
             return ours.is_configured and theirs.is_configured
-        has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
-        return ours.mac == theirs.mac or has_same_id or is_stand_in(ours.mac) or is_stand_in(theirs.mac)
+        return is_stand_in(ours.mac) or is_stand_in(theirs.mac)
 
     @property
     def is_absent(self) -> bool:
@@ -210,7 +214,9 @@ class NameTable:
 
     def _assign(self, label: str) -> dict[int, Name]:
         """Pick the client that gets the host name ``label`` in each domain."""
-        candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
+        asking = self._by_label.get(label, {}).values()
+        reserved = [each for each in asking if each.lease.is_configured]
+        candidates = [x for x in asking if self._is_allowed(x.lease) or any(map(x.is_sibling, reserved))]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
         _share_presence(candidates)
@@ -256,9 +262,7 @@ class NameTable:
 
 def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
     """Return the first candidate, and the first of the same host in the other address family."""
-    first = ranked[0]
-    others = (each for each in ranked if each.lease.is_ipv6 != first.lease.is_ipv6 and each.is_same_host(first))
-    return [first, *islice(others, 1)]
+    return [ranked[0], *islice(filter(ranked[0].is_sibling, ranked), 1)]
 
 
 def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
