@@ -130,9 +130,6 @@ def test_an_ipv6_subnet_changes_nothing_for_ipv4(ipv4: str) -> None:
         ('names.domain = "lan"', 24, b"\3lan\0"),
         ('options = { domain-name = "lan", domain-search = "x" }', 24, b"\1x\0"),
         ('options.domain-search = "x"\noptions6.domain-search = ""', 24, b""),
-        ('names.listen = "0.0.0.0"', 23, bytes(16)),
-        ('names.listen = "0.0.0.0:1053"', 23, None),
-        ('names.listen = "0.0.0.0"\noptions.dns-servers = "10.0.0.1"', 23, None),
     ],
 )
 def test_default_options(text: str, code: int, value: bytes | None) -> None:

@@ -136,11 +136,6 @@ def publishes_names(settings: Settings) -> bool:
     return settings[FILE] is not None or bool(settings[LISTEN] or settings[DDNS_SERVERS])
 
 
-def answers_clients(settings: Settings) -> bool:
-    """Return whether the node answers DNS on the only port that a DHCP client can learn."""
-    return any(port == _DNS_PORT and not ip_address(x).is_loopback for x, port in map(parse_listen, settings[LISTEN]))
-
-
 def fqdn_policy(settings: Settings) -> FqdnPolicy:
     """Return which DNS records the node updates."""
     answers = bool(settings[LISTEN])

@@ -18,7 +18,6 @@ OPT_DOMAIN_SEARCH: Final = 119
 DNS_SERVERS: Final = 23
 SEARCH_LIST: Final = 24
 BOOT_URL: Final = 59
-THIS_SERVER: Final = bytes(16)  # among the DNS servers; the core puts the node's address on the link in its place
 _SNTP_SERVERS: Final = 31  # deprecated by RFC 5908, but the only one that many clients request
 _NTP_SERVERS: Final = 56
 

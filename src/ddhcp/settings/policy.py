@@ -12,12 +12,12 @@ from ..core import policy as core
 from ..core.errors import ConfigError
 from ..core.ipv6.prefix import Prefix, Range6
 from ..core.pool import Pool
-from ..dhcp.constants import OPT_DNS, OPT_DOMAIN_NAME, OPT_SERVER_ID
+from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
 from . import dhcp, names, options6
 from .addresses import AddressRange
 from .families import networks4, networks6
 from .option_match import conditions
-from .options import IPV6_PART, codes_in, ipv4_part
+from .options import IPV6_PART, ipv4_part
 from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
 
@@ -287,15 +287,7 @@ def _global_profile(settings: Settings) -> core.Profile:
     if not networks6(settings):
         return _make_profile(get, None, {}, {})
     implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
-    if _is_default_name_server(settings):
-        implied[options6.DNS_SERVERS] = options6.THIS_SERVER
     return _make_profile(get, None, {}, implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
-
-
-def _is_default_name_server(settings: Settings) -> bool:
-    """Return whether the node answers DNS where clients can ask, and no other server is configured for them."""
-    tables = (settings[dhcp.GLOBAL_OPTIONS], *(entry.get(dhcp.OWN_OPTIONS) for entry in settings.all_of(dhcp.SUBNET)))
-    return names.answers_clients(settings) and not any(OPT_DNS in codes_in(options) for options in tables)
 
 
 def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> dict[int, bytes]:
