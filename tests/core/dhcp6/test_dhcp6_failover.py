@@ -78,6 +78,14 @@ def test_a_broken_sync_cable_is_no_death_without_ipv4():
     assert not lan.logged("peer-declared-down")
 
 
+def test_the_first_client_of_a_relayed_subnet_is_bound_once_despite_rapid_commit():
+    lan = Lan6(policy=Policy(subnets6=(SUBNET, Subnet6(prefix("2001:db8:2::/64"))), rapid_commit=True))
+    relays = [Relay(0, address("2001:db8:2::1"), address("fe80::99"))]
+    held = booted(lan, 3, kinds=[NA], relays=relays, options={c.OPT_RAPID_COMMIT: b""})
+    assert [client.reply.rapid_commit for client in held] == [False, True, True]
+    assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == len(held)
+
+
 def test_only_one_server_commits_rapidly():
     lan = Lan6(policy=Policy(subnets6=(SUBNET,), rapid_commit=True))
     held = booted(lan, 10, options={c.OPT_RAPID_COMMIT: b""})
@@ -131,7 +139,7 @@ def test_a_roaming_client_keeps_everything(has_ipv4):
     for client.at in range(1, 7):
         assert client.rebind() == client.renew() == client.boot() == held
     lan.run_for(30)  # a forwarded release that follows a grant at once may be older than it
-    assert client.send(c.RELEASE).ias == []
+    assert [each.status for each in client.send(c.RELEASE).ias] == [c.STATUS_SUCCESS] * 2
     lan.run_for(5)
     assert not any(row.state == "leased" for disk in lan.disks for row in disk.leases.values())
 

@@ -84,6 +84,16 @@ def test_a_reservation_outlasts_a_reload_without_changes():
     assert client.renew() == client.boot() == ["2001:db8:1::7"]
 
 
+def test_a_client_moves_to_its_reservation_although_the_first_reply_is_lost():
+    lan = server()
+    client = lan.client(kinds=[PD])
+    dynamic, reserved = client.boot(), ["2001:db8:7::/48"]
+    lan.edit(reservations=(Reservation((mac(1),), prefix6=prefix(*reserved)),))
+    assert any(valid(client.send(c.RENEW), PD) == reserved for _ in range(2))  # the first may claim its block
+    assert client.renew() == reserved
+    assert withdrawn(client.reply) == dynamic
+
+
 def test_a_full_range_is_reported_inside_the_ia_and_a_release_frees_it():
     lan = server(SMALL)
     first, second, third = (lan.client() for _ in range(3))

@@ -47,7 +47,9 @@ class ReservationMoves(Component):
         ``then`` is called if the REQUEST has to be handled again after a probe.
         """
         lease = self._leases.at(reserved)
-        if exchange.request.ciaddr and lease is not None and lease.state in HELD:
+        # If the binding is this client's own, the DHCPv6 Reply that moved it was lost.
+        is_own = lease is not None and lease.identity == exchange.key and lease.chaddr == exchange.chaddr
+        if exchange.request.ciaddr and lease is not None and lease.state in HELD and not is_own:
             return False  # another interface of the same host uses it
         discover = Exchange(exchange.request, exchange.policy, exchange.key)
         discover.scope = self._leases.plan.scope_at(reserved) or HOME_SCOPE  # its address may be from a class's range

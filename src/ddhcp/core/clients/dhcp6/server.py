@@ -122,6 +122,8 @@ class Server6(Component):
             return
         if is_routed and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
             self._context.internal_events.append(LinksChanged())
+            # The partners learn of the subnet from the same message, so each would take itself for its only server.
+            transaction.is_preferred = request.kind != c.SOLICIT or not self._peers.partners
         if request.kind in _BINDING and request.ias:
             self._on_binding(self._transactions.joined(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
@@ -153,7 +155,7 @@ class Server6(Component):
 
     def _on_binding(self, transaction: Transaction, now: float) -> None:
         request, plan = transaction.request, self._leases.plan
-        if not request.server_id and self._peers.partners and transaction.began_at == now:
+        if not request.server_id and self._peers.partners and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
             slots = [
