@@ -151,8 +151,10 @@ def seeds(target: str) -> list[bytes]:
     match target:
         case "dhcp":
             return dhcp
-        case "dhcp6":
+        case "dhcp6" | "node6":
             return fuzz_dhcp6.requests()
+        case "session6":
+            return fuzz_dhcp6.sessions()
         case "swarm":
             return _swarm()
         case "node":

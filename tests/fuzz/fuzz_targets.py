@@ -222,4 +222,6 @@ TARGETS: dict[str, Callable[[], Callable[[bytes], None]]] = {
     "settings": lambda: fuzz_settings,
     "node": NodeTarget,
     "session": lambda: fuzz_session,
+    "node6": fuzz_dhcp6.NodeTarget,
+    "session6": lambda: fuzz_dhcp6.fuzz_session,
 }

@@ -18,8 +18,8 @@ from pathlib import Path
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
 OUTPUT_DIRECTORY = ROOT / "build" / "fuzz"
-NAMES = ("dhcp", "dhcp6", "swarm", "seal", "control", "settings", "node", "session")
-MAX_BYTES = {"settings": 16384, "node": 4096, "session": 1024}  # input size; 2048 for other targets
+NAMES = ("dhcp", "dhcp6", "swarm", "seal", "control", "settings", "node", "session", "node6", "session6")
+MAX_BYTES = {"settings": 16384, "node": 4096, "session": 1024, "session6": 1024}  # input size; 2048 for other targets
 SLOW_S = 10  # timeout per input
 MEMORY_MB = 1024  # memory limit
 _EXECUTED = re.compile(r"stat::number_of_executed_units:\s*(\d+)")

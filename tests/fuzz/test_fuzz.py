@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import fuzz_dhcp6
 import pytest
 from fuzz_seeds import seeds
 from fuzz_session import Session
@@ -16,7 +17,7 @@ from ddhcp.dhcp import parse_request
 from ddhcp.settings import loader
 from ddhcp.swarm.constants import ENVELOPE
 
-INPUTS = {"session": 100, "settings": 200, "node": 2500}  # how many mutations of all seeds together
+INPUTS = {"session": 100, "settings": 200, "node": 2500, "node6": 1500, "session6": 2}  # mutations of all seeds
 MOST_INPUTS = 5000
 
 
@@ -89,6 +90,13 @@ def test_event_sequence_seeds_reach_leases_and_peers() -> None:
         with_peers += bool(session.node.inspect.peers(session.now))
     assert leased > 5
     assert with_peers > 5
+
+
+def test_a_dhcpv6_sequence_reaches_leases() -> None:
+    source = Source(seeds("session6")[0])
+    session = fuzz_dhcp6.Session(source)
+    session.play(source)
+    assert session.granted
 
 
 def test_generated_sync_subnets_and_memo_messages_are_applied() -> None:
