@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
@@ -46,6 +47,12 @@ class Deliberate:
 
     documented: str
     applies: Callable[[Difference], bool]
+
+
+def seeds(*, default: int) -> range:
+    """Return the seeds that DDHCP_CONVERSATION_SEEDS names: a count, or FIRST-LAST."""
+    first, is_range, last = os.environ.get("DDHCP_CONVERSATION_SEEDS", str(default)).partition("-")
+    return range(int(first), int(last) + 1) if is_range else range(int(first))
 
 
 def agreed(references: Iterable[Sequence[Outcome]], ours: Sequence[Outcome]) -> Iterator[tuple[int, str, object]]:

@@ -5,24 +5,18 @@ DDHCP_CONVERSATION_SEEDS sets the seeds: a count, or FIRST-LAST.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from conversations.comparison import Outcome, agreed, differences
+from conversations.comparison import Outcome, agreed, differences, seeds
 from conversations.v4.deliberate import DELIBERATE
 from conversations.v4.player import play
 from conversations.v4.script import STEPS, Device, Script, Step, draw
 from conversations.v4.servers import LAB_ADDRESSES, REFERENCES, Ddhcp, real_server
 from conversations.v4.site import Site, Subnet
 from support.server_lab import ServerLab
-
-
-def seeds(text: str) -> range:
-    first, is_range, last = text.partition("-")
-    return range(int(first), int(last) + 1) if is_range else range(int(first))
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +27,7 @@ def lab(isolated: None) -> Iterator[ServerLab]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(os.environ.get("DDHCP_CONVERSATION_SEEDS", "8")))
+@pytest.mark.parametrize("seed", seeds(default=8))
 def test_ddhcp_does_what_the_other_servers_agree_on(lab: ServerLab, tmp_path: Path, seed: int) -> None:
     script, references = draw(seed), []
     for name in REFERENCES:

@@ -20,6 +20,7 @@ _COMMANDS = {
     "dhcpd": ("dhcpd -4 -d --no-pid -lf {0}/leases -cf {1}", "Server starting service"),
     "dnsmasq": ("dnsmasq -d --no-ping --no-resolv --dhcp-leasefile={0}/leases --conf-file={1}", "DHCP, "),
     "kea": ("kea-dhcp4 -c {1}", "DHCP4_STARTED"),
+    "kea6": ("kea-dhcp6 -c {1}", "DHCP6_STARTED"),
 }
 
 
