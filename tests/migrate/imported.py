@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import tomllib
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv6Interface, ip_network
 from pathlib import Path
 
 from ddhcp.core import Node, effects, events
@@ -24,18 +24,22 @@ REQUESTED = bytes(code for code in range(1, 255) if not 50 <= code <= 57 and cod
 
 
 def read_model(
-    directory: Path, files: dict[str, str | bytes], *addresses: str
+    directory: Path, files: dict[str, str | bytes], *addresses: str, now: float = NOW
 ) -> tuple[ImportModel, HostNetwork, bool]:
     """Write the files and read those at the top level. ``addresses`` are the machine's, as "eth0 192.168.1.1/24"."""
     for name, text in files.items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
-    named = [(name, IPv4Interface(address)) for name, address in map(str.split, addresses)]
-    host_network = HostNetwork(named, resolve=lambda name: list(map(IPv4Address, NAMES.get(name, ()))))
+    given = list(map(str.split, addresses))
+    host_network = HostNetwork(
+        [(name, IPv4Interface(address)) for name, address in given if ":" not in address],
+        resolve=lambda name: list(map(IPv4Address, NAMES.get(name, ()))),
+        addresses6=[(name, IPv6Interface(address)) for name, address in given if ":" in address],
+    )
     model = ImportModel()
     tops = [directory / name for name in files if "/" not in name]
-    return model, host_network, read_all(tops, model, host_network, NOW)
+    return model, host_network, read_all(tops, model, host_network, now)
 
 
 def imported(
@@ -71,17 +75,22 @@ class Probe:
 class Imported:
     """The result of an import, and a node configured with it."""
 
+    imported_at = NOW
+
     def __init__(self, directory: Path, files: dict[str, str | bytes], *addresses: str, network: str | None = None):
-        self.model, host_network, has_settings = read_model(directory, files, *addresses)
+        self.model, host_network, has_settings = read_model(directory, files, *addresses, now=self.imported_at)
         assert has_settings
         self.text = write(
-            self.model, host_network, Overrides(network=IPv4Network(network) if network else None)
+            self.model, host_network, Overrides(network=ip_network(network) if network else None)
         ).configuration
         self.document = tomllib.loads(self.text)
         self.notes = [note.text for note in self.model.notes]
-        self._node = Node(_config(parse(self.text.encode(), "ddhcp.toml")), random.Random(0))
+        self.config = _config(parse(self.text.encode(), "ddhcp.toml"))
+        self._node, self._stored = Node(self.config, random.Random(0)), events.Start()
         self._now, self._xid = 1000.0, 0
-        self._links = {name: IPv4Interface(address) for name, address in map(str.split, addresses)}
+        self._links = {
+            name: IPv4Interface(address) for name, address in map(str.split, addresses) if ":" not in address
+        }
 
     def _start(self) -> None:
         for name, address in self._links.items():
@@ -90,18 +99,20 @@ class Imported:
             link = events.ClientLink(
                 name, int(address.ip), address.network.prefixlen, b"\2\0\0\0\0\1", surroundings=around
             )
-            if name in self.document.get("client-interfaces", ()):
+            if name in set(self.document.get("client-interfaces", ())) - set(
+                self.document.get("ipv6-only-interfaces", ())
+            ):
                 self._node.handle(events.ClientLinkUp(link), self._now)
-        self._node.handle(events.Start(), self._now)
+        self._node.handle(self._stored, self._now)
         self._run(events.ServerLinkUp(b"\2\0\0\0\1\0", b"\xfe\x80" + bytes(13) + b"\1"), 120)
 
-    def _run(self, event: events.Event, seconds: float) -> list[Message]:
+    def _run(self, event: events.Event, seconds: float) -> list[effects.Effect]:
         found, until = list(self._node.handle(event, self._now)), self._now + seconds
         while (deadline := self._node.deadline()) is not None and deadline <= until:
             self._now = max(self._now, deadline)
             found += self._node.handle(events.Wake(), self._now)
         self._now = until
-        return [Message.decode(each.payload) for each in found if isinstance(each, effects.SendDhcp)]
+        return found
 
     def offer(self, probe: Probe) -> Message | None:
         """Return the node's OFFER. The client retries while the node claims a block."""
@@ -111,10 +122,9 @@ class Imported:
         request = probe.message(self._xid)
         destination = int(self._links[probe.interface].ip) if request.giaddr else 0xFFFFFFFF
         for _ in range(3):
-            if replies := self._run(
-                events.DhcpReceived(probe.interface, request.encode(), request.giaddr, destination), 20
-            ):
-                return replies[0]
+            done = self._run(events.DhcpReceived(probe.interface, request.encode(), request.giaddr, destination), 20)
+            if replies := [each for each in done if isinstance(each, effects.SendDhcp)]:
+                return Message.decode(replies[0].payload)
         return None
 
     def offered_options(self, options: dict[int, bytes] | None = None, mac: str = "", **where: str) -> dict[str, str]:

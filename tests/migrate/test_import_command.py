@@ -19,8 +19,8 @@ from ddhcp.migrate import main as command
 from ddhcp.migrate.dnsmasq.config import Dnsmasq
 from ddhcp.migrate.files import Files
 from ddhcp.migrate.host_network import HostNetwork
-from ddhcp.migrate.isc.config import Isc
-from ddhcp.migrate.kea.config import Kea
+from ddhcp.migrate.isc.documents import Isc
+from ddhcp.migrate.kea.documents import Kea
 from ddhcp.migrate.model import ImportFailed, ImportModel
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
@@ -183,7 +183,7 @@ def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[s
 @given(st.lists(st.sampled_from([*ISC_WORDS, *VALUES]), max_size=60))
 def test_any_words_of_isc_dhcpd_make_a_valid_file(words: list[str]) -> None:
     def read(model: ImportModel) -> None:
-        isc = Isc(model, HostNetwork(), Files())
+        isc = Isc(model, HostNetwork(), Files(), 0.0)
         isc.read("subnet 192.168.1.0 netmask 255.255.255.0 { range 192.168.1.9 192.168.1.20; } " + " ".join(words), "x")
         isc.finish()
 

@@ -234,7 +234,9 @@ def test_unrelated_networks_are_imported_together_or_one_by_one(tmp_path: Path) 
     assert [each["network"] for each in found["subnet"] if "ranges" in each] == ["192.168.1.0/24"]
 
 
-@pytest.mark.parametrize("text", ['{"Dhcp6": {}}', '{"Dhcp4": {', "{" * 100_000, '{"Dhcp4": []}', '{ "a": 1 } x'])
+@pytest.mark.parametrize(
+    "text", ['{"Control-agent": {}}', '{"Dhcp4": {', "{" * 100_000, '{"Dhcp4": []}', '{ "a": 1 } x']
+)
 def test_other_files_are_refused_with_a_reason(tmp_path: Path, text: str) -> None:
     with pytest.raises(ImportFailed, match=r"kea\.conf"):
         read_model(tmp_path, {"kea.conf": text})

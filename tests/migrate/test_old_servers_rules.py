@@ -93,19 +93,3 @@ def test_a_host_keeps_its_address_beside_a_foreign_hardware_address(tmp_path: Pa
     result = Imported(tmp_path, {"old.conf": text}, LAN, GUEST)
     assert result.offered_options(mac="02:00:5e:00:00:01")["address"] == "10.1.0.5"
     assert "not an Ethernet address" in result.notes[0]
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        f"{RANGES}dhcp-range=::1,::400,constructor:eth0", f"{RANGES}enable-ra",
-        f"{RANGES}dhcp-option=option6:dns-server,[::]", f"{RANGES}dhcp-host=02:00:5e:00:00:01,10.1.0.5,[::5]",
-        f"{PIHOLE}ipv6 = true", f"{NETWORK}{POOLS}option ra server",
-        f"{NETWORK}{POOLS}option ignore 1\noption dhcpv6 relay",
-        SUBNET + "subnet6 fd00::/64 { }", SUBNET + "host a { hardware ethernet 2:0:0:0:0:1; fixed-address6 fd00::5; }",
-        '{"Dhcp4": {"subnet4": [{"subnet": "10.1.0.0/24", "pools": [{"pool": "10.1.0.64/26"}]}]}, "Dhcp6": {}}',
-    ],
-)  # fmt: skip
-def test_ipv6_settings_are_reported(tmp_path: Path, text: str) -> None:
-    (note,) = Imported(tmp_path, {"old.conf": text}, LAN, GUEST).notes
-    assert "keep the old server for IPv6" in note

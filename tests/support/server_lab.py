@@ -18,6 +18,7 @@ SERVER_MAC, CLIENT_MAC = bytes.fromhex("02aa00000001"), bytes.fromhex("02aa00000
 _ETH_P_IP = 0x0800
 _COMMANDS = {
     "dhcpd": ("dhcpd -4 -d --no-pid -lf {0}/leases -cf {1}", "Server starting service"),
+    "dhcpd6": ("dhcpd -6 -d --no-pid -lf {0}/leases -cf {1}", "Server starting service"),
     "dnsmasq": ("dnsmasq -d --no-ping --no-resolv --dhcp-leasefile={0}/leases --conf-file={1}", "DHCP, "),
     "kea": ("kea-dhcp4 -c {1}", "DHCP4_STARTED"),
     "kea6": ("kea-dhcp6 -c {1}", "DHCP6_STARTED"),

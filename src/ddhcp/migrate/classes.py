@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from ..core import policy
 from ..settings.dhcp import MAX_NAMES
@@ -33,15 +33,19 @@ class Classes:
     ``tags`` maps host tags to the classes that their reservations must list.
     """
 
-    def __init__(self, labels: Mapping[Condition, str], declared: Condition, host_tags: set[str]) -> None:
+    def __init__(
+        self, labels: Mapping[Condition, str], declared: Condition, host_tags: set[str], taken: Collection[str] = ()
+    ) -> None:
         """Start an empty list of client classes.
 
         ``labels``: the imported server's class names. ``declared``: matches the hosts with a reservation in any subnet.
+        ``taken``: the names of other classes.
         """
         self._declared, self._host_tags = declared, host_tags
         self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
         self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
-        self._taken = {policy.KNOWN}
+        self._taken = {policy.KNOWN, *taken}
+        self._with_ranges: dict[tuple[Condition, ...], Table] = {}  # subnets with the same restrictions share these
         self.tables: list[Table] = []
         self.tags: dict[str, str] = {}
         self.tests_known = False
@@ -78,6 +82,20 @@ class Classes:
             self.tags.setdefault(tag, name)
         self.tables.append({"name": name, **criteria})
         return self.tables[-1]
+
+    def assign_ranges(self, ranges: dict[Condition, list[str]]) -> Table:
+        """Give restricted ranges to classes, and return the keys that the subnet needs for the rest."""
+        table: Table = {"ranges": ranges.pop(ALWAYS, [])}
+        if len(ranges) == 1 and not table["ranges"]:
+            condition, table["ranges"] = ranges.popitem()
+            table["only"] = [self.name_of(condition)]
+        sequence: tuple[Condition, ...] = ()
+        for condition, spans in ranges.items():
+            sequence += (condition,)
+            if sequence not in self._with_ranges:
+                self._with_ranges[sequence] = self.add(condition)
+            self._with_ranges[sequence].setdefault("ranges", []).extend(spans)
+        return table if table["ranges"] else {"reservations-only": True}
 
     def _require(self, part: Condition, criteria: Table) -> None:
         if is_negation(part):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from fnmatch import fnmatchcase
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
+from typing import Generic, Protocol, TypeVar
 
 from ..settings.schema import MAX_CLIENT_INTERFACES
 from .host_network import HostNetwork
-from .model import ImportModel, Subnet
+from .model import ImportModel, Subnet, Subnet6
 from .report import Location, Severity
 from .toml_values import Table
 from .validation import is_servable
@@ -16,48 +17,72 @@ from .validation import is_servable
 _NAME = re.compile(r"\w[\w.@+-]{0,14}", re.ASCII)
 
 
-class ClientInterfaces:
-    """Chooses the client interfaces of the generated configuration. ``wanted``, from ``-c``, overrides the choice."""
+S = TypeVar("S", Subnet, Subnet6)
 
-    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: str) -> None:
-        self._model, self._host_network = model, host_network
-        self._members: dict[str, list[Subnet]] = {}
-        for subnet in model.subnets:
+
+class _Family(Protocol[S]):
+    subnets: list[S]
+    interfaces: list[str]
+    excluded_interfaces: list[str]
+
+
+class _Interfaces(Generic[S]):
+    """Chooses the client interfaces for one address family. ``wanted``, from ``-c``, overrides the choice.
+
+    ``given``: the imported subnets and interface lists. ``here``: this machine's interfaces.
+    """
+
+    def __init__(
+        self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: str, *, given: _Family[S],
+        here: list[str],
+    ) -> None:  # fmt: skip
+        self._model, self._host_network, self._here = model, host_network, here
+        self._given: _Family[S] = given
+        self._members: dict[str, list[S]] = {}
+        for subnet in given.subnets:
             self._members.setdefault(subnet.link, []).append(subnet)
-        self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
-        attached = {subnet: self._interface_of(subnet) for subnet in subnets}
-        self.interfaces = [wanted] if wanted else self._choose(attached)
+        attached: dict[S, str] = {subnet: self._interface_of(subnet) for subnet in subnets}
+        self.interfaces = [] if not subnets else [wanted] if wanted else self._choose(attached)
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
                 cause = "the subnet's interface is not in client-interfaces, so only relayed clients are served"
                 model.note(subnet.location, f"{subnet.network} on {name}", cause, Severity.SERVICE)
-        if not self.interfaces:
+        if subnets and not self.interfaces:
             model.note(Location(""), "", "no client interface is known; pass -c IFACE", Severity.SERVICE)
 
-    def _interface_of(self, subnet: Subnet) -> str:
-        if subnet.interface in self._host_network.interfaces:
+    def _interface_of(self, subnet: S) -> str:
+        if subnet.interface in self._here:
             return subnet.interface
-        names = (self._host_network.interface_in(each.network) for each in (subnet, *self._members[subnet.link]))
+        networks = [subnet.network, *(each.network for each in self._members[subnet.link])]
+        names = map(self._host_network.interface_in, networks)
         return next(filter(None, names), subnet.interface)
 
-    def _choose(self, attached: dict[Subnet, str]) -> list[str]:
-        model, here = self._model, self._host_network.interfaces
-        listed = [name for name in here if _matches(name, model.interfaces)]
+    def _choose(self, attached: dict[S, str]) -> list[str]:
+        given, here = self._given, self._here
+        listed: list[str] = [name for name in here if _matches(name, given.interfaces)]
         names = [name for name in attached.values() if name]
         if set(names) & set(listed):  # else the files are from a machine with other interface names
-            names = [name for name in names if _matches(name, model.interfaces)]
+            names = [name for name in names if _matches(name, given.interfaces)]
         if not all(attached.values()):  # relayed requests may arrive wherever the old server listened
-            declared = [self._host_network.interface_in(subnet.network) for subnet in model.subnets]
-            absent = [name for name in model.interfaces if "*" not in name] if listed or not names else []
+            declared: list[str] = [self._host_network.interface_in(subnet.network) for subnet in given.subnets]
+            absent: list[str] = [name for name in given.interfaces if "*" not in name] if listed or not names else []
             names += [*(listed or filter(None, declared)), *absent]
         chosen: list[str] = []
         for name in dict.fromkeys(name.partition(":")[0] for name in names):
             if not _NAME.fullmatch(name) or len(chosen) >= MAX_CLIENT_INTERFACES:
                 cause = f"not an interface name, or beyond the limit of {MAX_CLIENT_INTERFACES} interfaces"
-                model.note(Location(""), name, cause, Severity.SERVICE)
-            elif not _matches(name, model.excluded_interfaces):
+                self._model.note(Location(""), name, cause, Severity.SERVICE)
+            elif not _matches(name, given.excluded_interfaces):
                 chosen.append(name)
         return chosen
+
+
+class ClientInterfaces(_Interfaces[Subnet]):
+    """The client interfaces and relay agents for DHCPv4."""
+
+    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: str) -> None:
+        super().__init__(model, host_network, subnets, wanted, given=model, here=host_network.interfaces)
+        self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
 
     def unserved_networks(self, served: list[Subnet]) -> list[IPv4Network]:
         """Return the networks on client interfaces that the imported server did not serve."""
@@ -92,6 +117,29 @@ class ClientInterfaces:
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))}
         name = self._interface_of(subnet)
         if name in self.interfaces and name != self._host_network.interface_in(subnet.network):
+            table["interface"] = name
+        return table
+
+
+class ClientInterfaces6(_Interfaces[Subnet6]):
+    """The client interfaces and relay agents for DHCPv6."""
+
+    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet6], wanted: str) -> None:
+        super().__init__(model, host_network, subnets, wanted, given=model.dhcp6, here=host_network.interfaces6)
+
+    def is_attached(self, subnet: Subnet6) -> bool:
+        """Return whether a subnet is known to be on a client interface."""
+        return self._interface_of(subnet) in self.interfaces
+
+    def subnet_settings(self, subnet: Subnet6, part: IPv6Network) -> Table:
+        """Return the ``relays`` and ``interface`` settings of a part of an imported subnet.
+
+        Without a list, ddhcp accepts any relay agent whose link-address is in the part.
+        """
+        members, name = self._members[subnet.link], self._interface_of(subnet)
+        relays = [*(relay for each in members for relay in each.relays), *(each.network for each in members)]
+        table: Table = {"relays": list(dict.fromkeys(map(str, relays)))} if relays != [part] else {}
+        if name in self.interfaces and name != self._host_network.interface_in(part):
             table["interface"] = name
         return table
 

@@ -35,7 +35,7 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     table: Table = {"servers": list(servers)} | {key: True for key, is_on in ddns.switches.items() if is_on}
     if ddns.ttl_s:
         table["ttl"] = duration(max(1, min(ddns.ttl_s, _MAX_TTL_S)))
-    if not any("in-addr.arpa" in zone.name.lower() for zone in ddns.zones):
+    if not any(re.search(r"(in-addr|ip6)\.arpa", zone.name.lower()) for zone in ddns.zones):
         table["reverse"] = False
     algorithm, secret = ddns.keys.get(key_name, ("", ""))
     if secret:

@@ -31,7 +31,10 @@ class Format(enum.Enum):
 _COMMENTS = re.compile(r"(?:\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)*", re.DOTALL)
 _LINES = re.MULTILINE | re.ASCII
 _SIGNATURES = (
-    (Format.ISC_LEASES, re.compile(r"^(lease\s+[0-9.]+\s*\{|authoring-byte-order\s)", _LINES)),
+    (
+        Format.ISC_LEASES,
+        re.compile(r"^(lease\s+[0-9.]+\s*\{|(authoring-byte-order|ia-na|ia-ta|ia-pd)\s|server-duid\s+\")", _LINES),
+    ),
     (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$", _LINES)),
     (Format.PIHOLE, re.compile(r"^\s*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
     (Format.ISC_DEFAULTS, re.compile(r"^\s*INTERFACES(v4|v6)?=", _LINES)),
@@ -39,8 +42,8 @@ _SIGNATURES = (
     (
         Format.ISC,
         re.compile(
-            r"^\s*(subnet|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time|(not\s+)?authoritative"
-            r"|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
+            r"^\s*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
+            r"|(not\s+)?authoritative|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
             _LINES,
         ),
     ),

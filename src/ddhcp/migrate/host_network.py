@@ -6,13 +6,16 @@ import contextlib
 import socket
 from collections.abc import Callable, Iterable, Mapping, Set
 from functools import cache
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
+from pathlib import Path
 
 from ..daemon.links.host_network import detect_network_defaults
 from ..daemon.links.interfaces import get_interface
 from .options import DNS_SERVERS, ROUTERS
 
 _LONGEST_NETWORK = 30  # a longer prefix is a host address
+_IPV6_ADDRESSES = Path("/proc/net/if_inet6")  # address, index, length, scope, flags and name on each line
+_TRANSIENT = 0x01 | 0x20  # IFA_F_TEMPORARY and IFA_F_DEPRECATED, from which dnsmasq constructs no ranges
 
 
 class HostNetwork:
@@ -26,12 +29,19 @@ class HostNetwork:
         addresses: Iterable[tuple[str, IPv4Interface]] = (),
         missing_roles: Mapping[IPv4Address, Set[int]] | None = None,
         resolve: Callable[[str], list[IPv4Address]] = lambda name: [],
+        addresses6: Iterable[tuple[str, IPv6Interface]] = (),
     ) -> None:
         self._missing_roles = dict(missing_roles or {})
         self._local = list(addresses)
         self._all = list(self._local)
         self.interfaces = list(dict.fromkeys(name for name, _ in self._local))
         self.resolve = cache(resolve)
+        self.addresses6 = list(addresses6)  # with their interfaces
+        self.interfaces6 = list(dict.fromkeys(name for name, _ in self.addresses6))
+
+    def add6(self, address: IPv6Interface) -> None:
+        """Record an IPv6 address of the DHCP server being imported. Its zone, if any, names the interface."""
+        self.addresses6.insert(0, (address.scope_id or "", IPv6Interface((int(address), address.network.prefixlen))))
 
     def add(self, name: str, address: IPv4Interface) -> None:
         """Record an interface address of the DHCP server being imported; ``name`` is "" if its interface is unknown."""
@@ -56,9 +66,10 @@ class HostNetwork:
         """
         return self._missing_roles.get(address, frozenset())
 
-    def interface_in(self, network: IPv4Network) -> str:
+    def interface_in(self, network: IPv4Network | IPv6Network) -> str:
         """Return the interface with an address in a network, preferring this machine's; "" if there is none."""
-        return next((name for name, each in (*self._local, *self._all) if name and each.ip in network), "")
+        known = self.addresses6[::-1] if isinstance(network, IPv6Network) else [*self._local, *self._all]
+        return next((name for name, each in known if name and each.ip in network), "")
 
     def networks_on(self, name: str) -> list[IPv4Network]:
         """Return the networks of an interface."""
@@ -82,7 +93,16 @@ def local_host_network() -> HostNetwork:
                 found.append((name, address))
                 roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
-    return HostNetwork(found, missing_roles, _resolve)
+    return HostNetwork(found, missing_roles, _resolve, _local_addresses6())
+
+
+def _local_addresses6() -> list[tuple[str, IPv6Interface]]:
+    try:
+        rows = [line.split() for line in _IPV6_ADDRESSES.read_text().splitlines()]
+    except OSError:  # IPv6 is disabled
+        return []
+    found = [(x[5], IPv6Interface((int(x[0], 16), int(x[2], 16)))) for x in rows if not int(x[4], 16) & _TRANSIENT]
+    return [(name, address) for name, address in found if not address.is_loopback]
 
 
 def _resolve(name: str) -> list[IPv4Address]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 
 HOSTS = Path("/etc/hosts")
@@ -13,6 +13,7 @@ class HostNames:
 
     def __init__(self) -> None:
         self._addresses: dict[str, IPv4Address] = {}
+        self._addresses6: dict[str, IPv6Address] = {}
 
     def read(self, text: str) -> None:
         """Add the entries of a hosts file to the name lookup table."""
@@ -21,17 +22,24 @@ class HostNames:
             self.learn(address, names)
 
     def learn(self, address: str, names: list[str]) -> None:
-        """Add the names of an address to the host name lookup table, unless it is not IPv4."""
+        """Add the names of an address to the host name lookup table, unless it is malformed."""
         try:
-            known = IPv4Address(address)
+            known = ip_address(address)
         except ValueError:
             return
         for name in names:
-            self._addresses.setdefault(_plain(name), known)
+            if isinstance(known, IPv4Address):
+                self._addresses.setdefault(_plain(name), known)
+            else:
+                self._addresses6.setdefault(_plain(name), known)
 
     def address_of(self, name: str, domain: str = "") -> IPv4Address | None:
         """Look up the address of a host name, with or without its domain."""
         return self._addresses.get(_plain(name)) or self._addresses.get(_plain(f"{name}.{domain}"))
+
+    def address6_of(self, name: str, domain: str = "") -> IPv6Address | None:
+        """Look up the IPv6 address of a host name, with or without its domain."""
+        return self._addresses6.get(_plain(name)) or self._addresses6.get(_plain(f"{name}.{domain}"))
 
 
 def _plain(name: str) -> str:

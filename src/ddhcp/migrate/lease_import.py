@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from ..core import NodeConfig
 from ..core.effects import SaveBlock, SaveLease, StoreEffect
+from ..core.pool import FIRST_SLOT
 from ..core.records import StoredBlock, StoredLease
 from ..dhcp import Message, binding_identity
 from ..dhcp import constants as c
 from ..primitives.identifiers import BlockIndex
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
-from .model import Lease
+from .ipv6.leases import record, slot_for
+from .model import Lease, Lease6
 from .rules import INFINITE_S
 
 CLAIM_MARGIN_S = 5.0  # the claim on a block outlasts its leases by this time
@@ -27,7 +29,8 @@ class LeaseCounts:
     """Lease import counts.
 
     ``running``: active leases. ``remembered``: expired or declined ones. ``kept``: skipped because the store has a
-    longer lease for another client. ``elsewhere``: skipped because they are outside all subnets.
+    longer lease for another client. ``elsewhere``: skipped because they are outside all subnets or, in IPv6, outside
+    all ranges, pools and reservations.
     """
 
     running: int = 0
@@ -36,41 +39,66 @@ class LeaseCounts:
     elsewhere: int = 0
 
 
-def import_leases(leases: Iterable[Lease], config: NodeConfig, path: Path) -> LeaseCounts:
+def import_leases(
+    leases: Iterable[Lease], leases6: Iterable[Lease6], config: NodeConfig, path: Path
+) -> tuple[LeaseCounts, LeaseCounts]:
     """Write the imported leases to the store at ``path``, except where another client has a longer lease.
 
+    Returns the counts of IPv4 and of IPv6.
     Raises :class:`~ddhcp.console.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
     """
-    result, now, to_boot = LeaseCounts(), boot_time(), wall_minus_boot()
+    counts, now, to_boot = (LeaseCounts(), LeaseCounts()), boot_time(), wall_minus_boot()
+    families = (
+        (_row(lease, config, *_state(lease, now, to_boot)) for lease in leases),
+        (_row6(lease, config, *_state(lease, now, to_boot)) for lease in leases6),
+    )
     store = SqliteStore(path, config.pool)
     try:
         known = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
-        rows: list[StoredLease] = []
-        for lease in leases:
-            row = _row(lease, config, now, to_boot)
-            other = known.get(row.address)
-            if row.address not in config.pool:
-                result.elsewhere += 1
-            elif other is not None and other.identity != row.identity and other.expires_at > row.expires_at:
-                result.kept += 1
-            else:
-                rows.append(row)
-        expiries = _claim_expiries(rows, config)
-        rows = [row for row in rows if config.pool.index_of(row.address) in expiries]
-        result.running = sum(row.state == "leased" for row in rows)
-        result.remembered = len(rows) - result.running
-        effects: list[StoreEffect] = [SaveBlock(StoredBlock(index, until)) for index, until in expiries.items()]
-        effects += map(SaveLease, rows)
+        effects: list[StoreEffect] = []
+        for rows, result in zip(families, counts, strict=True):
+            effects += _writes(list(_admitted(rows, known, result)), config, result)
         store.commit(effects)
     finally:
         store.close()
     _chown_to_directory_owner(path)
-    return result
+    return counts
 
 
-def _row(lease: Lease, config: NodeConfig, now: float, to_boot: float) -> StoredLease:
+def _admitted(
+    rows: Iterable[StoredLease | None], known: dict[int, StoredLease], result: LeaseCounts
+) -> Iterator[StoredLease]:
+    for row in rows:
+        if row is None:
+            result.elsewhere += 1
+        elif (other := known.get(row.address)) and other.identity != row.identity and other.expires_at > row.expires_at:
+            result.kept += 1
+        else:
+            yield row
+
+
+def _writes(rows: list[StoredLease], config: NodeConfig, result: LeaseCounts) -> list[StoreEffect]:
+    expiries = _claim_expiries(rows, config)
+    rows = [row for row in rows if config.pool.index_of(row.address) in expiries]
+    result.running = sum(row.state == "leased" for row in rows)
+    result.remembered = len(rows) - result.running
+    return [*(SaveBlock(StoredBlock(index, until)) for index, until in expiries.items()), *map(SaveLease, rows)]
+
+
+def _state(lease: Lease | Lease6, now: float, to_boot: float) -> tuple[str, float]:
+    """Return the state of a lease's record, and its expiry in boot time."""
     ends_at = now + INFINITE_S if lease.ends_at is None else lease.ends_at - to_boot
-    state = "declined" if lease.is_declined else "leased" if ends_at > now else "expired"
+    return "declined" if lease.is_declined else "leased" if ends_at > now else "expired", ends_at
+
+
+def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
+    slot = slot_for(lease, config.policy.slots)
+    return None if slot is None else record(lease, slot, state, ends_at)
+
+
+def _row(lease: Lease, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
+    if int(lease.address) >= FIRST_SLOT or int(lease.address) not in config.pool:
+        return None
     chaddr = lease.hardware.ljust(_CHADDR_BYTES, b"\0")
     options = {c.OPT_CLIENT_ID: lease.client_id} if lease.client_id else {}
     request = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)

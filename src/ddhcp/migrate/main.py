@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Sequence
 from dataclasses import asdict
-from ipaddress import IPv4Interface, IPv4Network
+from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network, ip_interface, ip_network
 from pathlib import Path
 
 from .. import __version__
@@ -19,10 +19,11 @@ from ..console import output
 from ..console.errors import StartError
 from ..core import NodeConfig
 from ..daemon.cli import default_store_path
-from ..daemon.core_config import node_config
+from ..daemon.core_config import node_config, pool_network
 from ..settings import Settings, load, parse, schema
-from ..settings.families import networks4
+from ..settings.families import networks4, networks6
 from .host_network import local_host_network
+from .ipv6.leases import report as report_leases6
 from .lease_import import LeaseCounts, import_leases
 from .model import ImportFailed, ImportModel
 from .reader_dispatch import read_all
@@ -35,6 +36,7 @@ examples:
   ddhcp-import /etc/dnsmasq.conf /var/lib/misc/dnsmasq.leases
   ddhcp-import /etc/kea/kea-dhcp4.conf /var/lib/kea/kea-leases4.csv
   ddhcp-import /etc/dhcp/dhcpd.conf /var/lib/dhcp/dhcpd.leases
+  ddhcp-import /etc/dhcp/dhcpd.conf /etc/dhcp/dhcpd6.conf   IPv4 and IPv6
   ddhcp-import -n /etc/config/dhcp /etc/config/network      preview
   ddhcp-import -o /etc/ddhcp/lan.toml /var/lib/misc/dnsmasq.leases
                              only the leases, for an existing configuration
@@ -51,7 +53,8 @@ def build_parser() -> argparse.ArgumentParser:
         prog="ddhcp-import",
         description="Convert the configuration of another DHCP server to a ddhcp.toml, report\n"
         "what differs, and import its leases into the lease store.\n"
-        "Reads files of dnsmasq, Pi-hole, OpenWrt, Kea and ISC dhcpd.",
+        "Reads files of dnsmasq, Pi-hole, OpenWrt, Kea and ISC dhcpd, for DHCPv4 and\n"
+        "DHCPv6.",
         epilog=_EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -68,7 +71,8 @@ def build_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument(
         "--address", metavar="ADDRESS/LENGTH", type=_address, action="append", default=[],
-        help="address of the old server, if it is another machine; repeatable",
+        help="address of the old server, if it is another machine; repeatable.\n"
+        "An IPv6 one may name its interface: 2001:db8::1%%eth0/64",
     )  # fmt: skip
     parser.add_argument("--network", metavar="NETWORK", type=_network, help="import only the subnets within NETWORK")
     parser.add_argument("--store", metavar="PATH", default="", help="lease store to import into")
@@ -77,16 +81,18 @@ def build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _address(text: str) -> IPv4Interface:
+def _address(text: str) -> IPv4Interface | IPv6Interface:
     try:
-        return IPv4Interface(text)
+        return ip_interface(text)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is not an address; write it as 192.168.1.1/24") from None
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not an address; write it as 192.168.1.1/24 or 2001:db8::1/64"
+        ) from None
 
 
-def _network(text: str) -> IPv4Network:
+def _network(text: str) -> IPv4Network | IPv6Network:
     try:
-        return IPv4Network(text)
+        return ip_network(text)
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} is not a network; write it as 192.168.1.0/24") from None
 
@@ -114,10 +120,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _run(given: argparse.Namespace, progress: output.Progress) -> None:
     host_network = local_host_network()
     for address in given.address:
-        host_network.add("", address)
+        if isinstance(address, IPv6Interface):
+            host_network.add6(address)
+        else:
+            host_network.add("", address)
     model = ImportModel(progress=progress.update)
     generated = Output("", "")
     has_settings = read_all(list(map(Path, given.files)), model, host_network, time.time())
+    found = len(model.leases) + len(model.dhcp6.leases)
     overrides = Overrides(
         given.client_interface,
         given.server_interface,
@@ -132,16 +142,17 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
     elif given.output.exists():
         settings = load(given.output)
     else:
-        what = "only leases" if model.leases else "neither a configuration nor leases"
+        what = "only leases" if found else "neither a configuration nor leases"
         raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
     config, result = _config(settings), None
     if has_settings:
         progress.clear()
         _save(given, generated)
-    if model.leases and not given.dry_run:
+    report_leases6(model, config.policy.slots, time.time())
+    if found and not given.dry_run:
         path = _store_path(settings, config, given.output, overrides.store)
-        progress.update(f"writing {len(model.leases)} leases")
-        result = import_leases(model.leases.values(), config, path)
+        progress.update(f"writing {found} leases")
+        result = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, path)
         progress.clear()
         _print_result(given, model, config, result, str(path), has_settings=has_settings)
     elif not (given.dry_run and has_settings):
@@ -182,6 +193,8 @@ def _save(given: argparse.Namespace, generated: Output) -> None:
 def _config(settings: Settings) -> NodeConfig:
     """Build the core's configuration for the lease import. ``network`` defaults to the first subnet."""
     network = settings[schema.NETWORK_SETTING] or next(iter(networks4(settings)), None)
+    if network is None and networks6(settings):
+        network = pool_network(settings, ())
     if network is None:
         raise ImportFailed("the configuration has no subnet for the leases; add a [[subnet]]")
     return node_config(settings, network.supernet(new_prefix=min(network.prefixlen, 32 - settings[schema.BLOCK_BITS])))
@@ -204,8 +217,8 @@ def _service_store(output: Path) -> Path:
 
 
 def _print_result(
-    given: argparse.Namespace, model: ImportModel, config: NodeConfig, result: LeaseCounts | None, store: str, *,
-    has_settings: bool,
+    given: argparse.Namespace, model: ImportModel, config: NodeConfig, results: tuple[LeaseCounts, LeaseCounts] | None,
+    store: str, *, has_settings: bool,
 ) -> None:  # fmt: skip
     policy = config.policy
     if given.json:
@@ -213,35 +226,45 @@ def _print_result(
             {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
             for note in by_severity(model.notes)
         ]
+        leases, leases6 = map(asdict, results) if results is not None else (None, None)
         document = {
             "servers": list(dict.fromkeys(model.servers)),
             "configuration": str(given.output) if has_settings else None,
             "network": str(config.pool), "reservations": len(policy.reservations), "classes": len(policy.classes),
-            "store": store or None, "leases": asdict(result) if result is not None else None,
+            "store": store or None, "leases": leases, "leases6": leases6,
             "notes": notes, "more_notes": model.more_notes, "subnets": [str(x.network) for x in policy.subnets],
+            "subnets6": [str(each.network) for each in policy.subnets6],
             "next_steps": [{"text": text, "lines": lines} for text, lines in model.next_steps.items()],
         }  # fmt: skip
         print(json.dumps(document))
         return
     if has_settings:
-        subnets, hosts = _count(len(policy.subnets), "subnet"), _count(len(policy.reservations), "reservation")
-        print(f"{given.output}: {subnets}, {hosts}")
-    elif result is None:
-        print(f"{_count(len(model.leases), 'lease')} found, none imported")
-    if result is not None:
-        past = f", {_count(result.remembered, 'client')} remembered" if result.remembered else ""
-        print(f"{store}: {_count(result.running, 'active lease')}{past}")
+        subnets = _count(len(policy.subnets) + len(policy.subnets6), "subnet")
+        print(f"{given.output}: {subnets}, {_count(len(policy.reservations), 'reservation')}")
+    elif results is None:
+        print(f"{_count(len(model.leases) + len(model.dhcp6.leases), 'lease')} found, none imported")
+    if results is not None:
+        if model.leases:
+            _print_counts(results[0], store, "lease", "not in any configured subnet")
+        if model.dhcp6.leases:
+            _print_counts(results[1], store, "DHCPv6 lease", "not in a range, prefix pool or reservation")
         if Path(store) == _service_store(given.output):
             print(f"  This is the store of ddhcp@{given.output.stem}; otherwise use --store {store}")
-        if result.kept:
-            print(f"  {_count(result.kept, 'lease')} skipped: the store has a longer lease for another client")
-        if result.elsewhere:
-            print(f"  {_count(result.elsewhere, 'lease')} skipped: not in any configured subnet")
     for line in summary(model, all_locations=False):
         print(line)
-    if result is None and model.lease_file:
+    files = [file for file in (model.lease_file, model.dhcp6.lease_file if policy.subnets6 else "") if file]
+    if results is None and files:
         print("\nStop the old DHCP service, then import its leases:")
-        print(f"  ddhcp-import -o {given.output} {model.lease_file}")
+        print(f"  ddhcp-import -o {given.output} {' '.join(files)}")
+
+
+def _print_counts(result: LeaseCounts, store: str, what: str, elsewhere: str) -> None:
+    past = f", {_count(result.remembered, 'client')} remembered" if result.remembered else ""
+    print(f"{store}: {_count(result.running, f'active {what}')}{past}")
+    if result.kept:
+        print(f"  {_count(result.kept, 'lease')} skipped: the store has a longer lease for another client")
+    if result.elsewhere:
+        print(f"  {_count(result.elsewhere, 'lease')} skipped: {elsewhere}")
 
 
 def _count(number: int, what: str) -> str:

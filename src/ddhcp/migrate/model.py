@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
 from .options import CLIENT_ID, HOST_NAME
@@ -14,6 +14,9 @@ from .rules import Parameters, Rule
 PROGRESS_LINES = 1000  # lines between two progress reports
 MAX_NOTES = 100_000  # further ones are only counted
 NO_EQUIVALENT = "ddhcp has no equivalent"
+NO_TEMPORARY = "ddhcp assigns no temporary addresses (IA_TA, removed by RFC 9915); clients form their own by SLAAC"
+ADDRESS_BITS = 128
+MAX_DUID = 130  # bytes (RFC 8415 11.1)
 Range = tuple[IPv4Address, IPv4Address]  # first and last address
 
 
@@ -85,6 +88,7 @@ class Host:
     scopes: list[list[Rule]] = field(default_factory=list)  # applied after the subnet's, unless shared with it
     tags: set[str] = field(default_factory=set)
     subnets: list[Subnet] | None = None  # where it applies if it has no address; None: everywhere
+    declaration: str = ""  # with the location, names a statement that may have declared the host for both families
 
     @property
     def identity(self) -> Condition:
@@ -110,6 +114,91 @@ class Lease:
     ends_at: float | None
     hostname: bytes = b""
     is_declined: bool = False
+
+
+@dataclass(eq=False)
+class Pool6:
+    """Imported IPv6 addresses (``length`` 128) or delegated prefixes from ``first`` to ``last``, and who gets them.
+
+    ``is_sequential``: the old server leased them from the start. ``spans``: the parts that ddhcp serves.
+    """
+
+    location: Location
+    first: IPv6Address
+    last: IPv6Address
+    length: int = ADDRESS_BITS
+    condition: Condition = ALWAYS
+    is_sequential: bool = False
+    spans: list[tuple[IPv6Address, IPv6Address]] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        return f"{self.first}-{self.last}"
+
+
+@dataclass(eq=False)
+class Subnet6:
+    """An IPv6 subnet of the imported server. Most fields are those of :class:`Subnet`.
+
+    ``parts``: the networks that ddhcp serves for it, which exclude delegated prefixes.
+    """
+
+    location: Location
+    network: IPv6Network
+    pools: list[Pool6] = field(default_factory=list)
+    scopes: list[list[Rule]] = field(default_factory=list)
+    relays: list[IPv6Address] = field(default_factory=list)
+    guard: Condition = ALWAYS
+    interface: str = ""
+    shared_network: str = ""
+    rapid_commit: bool = False
+    parts: list[IPv6Network] = field(default_factory=list)
+
+    @property
+    def link(self) -> str:
+        """An identifier of the link that the subnet is on."""
+        return self.shared_network or str(self.network)
+
+
+@dataclass(eq=False)
+class Host6(Host):
+    """An imported DHCPv6 reservation. ``subnets6``: where it applies if it has no address; None: everywhere."""
+
+    addresses: list[IPv6Address] = field(default_factory=list)
+    prefixes: list[IPv6Network] = field(default_factory=list)
+    subnets6: list[Subnet6] | None = None
+
+
+@dataclass(frozen=True)
+class Lease6:
+    """An imported DHCPv6 binding of an address (a /128) or a delegated prefix. ``ends_at``: as in :class:`Lease`."""
+
+    location: Location = field(compare=False)
+    leased: IPv6Network
+    duid: bytes
+    iaid: int
+    ends_at: float | None
+    hostname: bytes = b""
+    mac: bytes = b""
+    is_declined: bool = False
+
+    def __post_init__(self) -> None:
+        if not (0 < len(self.duid) <= MAX_DUID and 0 <= self.iaid <= 0xFFFFFFFF and self.leased.prefixlen):
+            raise ValueError("not a DHCPv6 binding")
+
+
+@dataclass
+class Dhcp6:
+    """The DHCPv6 part of an import. The fields are those of :class:`ImportModel`."""
+
+    subnets: list[Subnet6] = field(default_factory=list)
+    hosts: list[Host6] = field(default_factory=list)
+    class_names: dict[Condition, str] = field(default_factory=dict)
+    derive: Callable[[Parameters], None] = lambda parameters: None
+    interfaces: list[str] = field(default_factory=list)
+    excluded_interfaces: list[str] = field(default_factory=list)
+    leases: dict[IPv6Network, Lease6] = field(default_factory=dict)
+    lease_file: str = ""
+    next_steps: dict[str, list[str]] = field(default_factory=dict)  # needed only if a subnet is imported
 
 
 @dataclass
@@ -154,6 +243,7 @@ class ImportModel:
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
     lease_file: str = ""
+    dhcp6: Dhcp6 = field(default_factory=Dhcp6)
     notes: dict[Note, None] = field(default_factory=dict)  # an ordered set
     more_notes: int = 0
     next_steps: dict[str, list[str]] = field(default_factory=dict)  # an instruction, and the lines to type for it
@@ -168,10 +258,6 @@ class ImportModel:
             self.notes[Note(location, quoted, str(cause), severity)] = None
         else:
             self.more_notes += 1
-
-    def note_ipv6(self, location: Location, statement: object) -> None:
-        """Report a setting of DHCPv6 or router advertisements."""
-        self.note(location, statement, "ddhcp serves IPv4 only; keep the old server for IPv6", Severity.OPERATION)
 
     def note_failover(self, location: Location, statement: str) -> None:
         """Report a failover or high-availability section, and explain how to start the second node."""

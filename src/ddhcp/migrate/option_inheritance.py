@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import Counter
+from collections.abc import Hashable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from ..dhcp import default_gateway
 from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
-from .model import Host, ImportModel, Subnet
+from .model import Host, ImportModel, Subnet, Subnet6
 from .options import (
     BROADCAST_ADDRESS,
     DNS_SERVERS,
@@ -30,12 +32,15 @@ Profile = dict[Key, Any]
 _PER_SUBNET = (SUBNET_MASK, BROADCAST_ADDRESS, ROUTERS, ROUTES, MICROSOFT_ROUTES)
 
 
+S = TypeVar("S", Subnet, Subnet6)
+
+
 @dataclass
-class ClassSettings:
+class ClassSettings(Generic[S]):
     """The match condition, subnets, options and lease times of a generated client class."""
 
     condition: Condition
-    subnets: list[Subnet]
+    subnets: list[S]
     profile: Profile = field(default_factory=dict)
 
 
@@ -46,44 +51,140 @@ class _HostResult:
     denials: set[Condition]  # the conditions under which the host's subnets deny it service
 
 
-class InheritanceLevels:
+class Levels(ABC, Generic[S]):
     """Imported options and lease times, split into global, subnet, class and reservation settings.
 
     The constructor raises ValueError if the match conditions are too complex.
     """
 
-    def __init__(self, model: ImportModel, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
+    def __init__(self, model: ImportModel, subnets: list[S], hosts: dict[Host, list[S]]) -> None:
         self._model = model
-        self.classes: list[ClassSettings] = []
-        self._general = {subnet: evaluate(model, subnet) for subnet in subnets}
+        self.classes: list[ClassSettings[S]] = []
+        self._general: dict[S, Parameters] = {subnet: self._evaluate(subnet, None) for subnet in subnets}
         self._inherited_scopes = {id(scope) for subnet in subnets for scope in subnet.scopes}
         self._results: dict[object, _HostResult] = {}
         denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._general.items()}
-        self.subnets = {subnet: self._subnet_profile(subnet) for subnet in subnets}
+        self.subnets: dict[S, Profile] = {subnet: self._subnet_profile(subnet) for subnet in subnets}
         self._add_classes({net: {key: x[1:] for key, x in each.items()} for net, each in self._general.items()}, ALWAYS)
         self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
         self._deny(denials)
-        self._report_reserved_routers()
         self.global_settings = self._extract_global_settings()
 
-    def _report_reserved_routers(self) -> None:
-        profiles = (*self.subnets.values(), *(each.profile for each in self.classes), *self.hosts.values())
-        values = {each.get(ROUTERS) or b"" for each in profiles}
-        routers = {value[at : at + 4] for value in values for at in range(0, len(value), 4)}
-        routers |= {relay.packed for subnet in self.subnets for relay in subnet.relays}
-        for host in self.hosts:
-            if host.address and host.address.packed in routers:
-                cause = "ddhcp does not lease the address of a router or relay agent; configure it statically"
-                self._model.note(host.location, host.address, cause, Severity.SERVICE)
+    @abstractmethod
+    def _evaluate(self, subnet: S, host: Host | None) -> Parameters:
+        """Return the parameters of a subnet, or of one reservation in it."""
 
-    def _subnet_profile(self, subnet: Subnet) -> Profile:
-        parameters, derived = self._general[subnet], derived_options(subnet)
+    @abstractmethod
+    def _check(self, parameters: Parameters, subnet: S) -> None:
+        """Report the imported values that ddhcp cannot reproduce."""
+
+    @abstractmethod
+    def _with_defaults(self, profile: Profile, subnet: S) -> Profile:
+        """Adapt a subnet's values to ddhcp's defaults."""
+
+    @abstractmethod
+    def _reserved(self, host: Host) -> object:
+        """Return what is reserved for a host, or None."""
+
+    @abstractmethod
+    def _place(self, host: Host, subnets: list[S]) -> Hashable:
+        """Return a value that is equal for hosts to which the rules of the same pools apply."""
+
+    @abstractmethod
+    def _local_keys(self) -> set[Key]:
+        """Return the parameters that must stay in their subnets."""
+
+    def _subnet_profile(self, subnet: S) -> Profile:
+        parameters = self._general[subnet]
         self._check(parameters, subnet)
-        profile = {key: each[0][1] for key, each in parameters.items() if each[0][1] not in (None, derived.get(key))}
-        return {ROUTERS: None, DNS_SERVERS: None} | profile  # else ddhcp would supply defaults
+        return self._with_defaults({key: x[0][1] for key, x in parameters.items() if x[0][1] is not None}, subnet)
+
+    def _add_classes(self, conditional: dict[S, Parameters], guard: Condition) -> None:
+        """Generate client classes for options that depend on the request. Subnets with equal values share a class."""
+        sharing: dict[tuple[Key, Decisions], list[S]] = {}
+        for subnet, parameters in conditional.items():
+            for item in parameters.items():
+                sharing.setdefault(item, []).append(subnet)
+        layers: list[ClassSettings[S]] = []
+        for (key, decisions), subnets in sharing.items():
+            start = 0  # each entry must come after the one before it
+            for condition, value in decisions:
+                wanted = all_of(guard, condition), subnets
+                same = (at for at in range(start, len(layers)) if (layers[at].condition, layers[at].subnets) == wanted)
+                start = next(same, len(layers))
+                if start == len(layers):
+                    layers.append(ClassSettings(*wanted))
+                layers[start].profile[key] = value
+        self.classes += layers
+
+    def _deny(self, denials: dict[S, Condition]) -> None:
+        for subnet, condition in list(denials.items()):
+            if condition == negate(KNOWN):  # written as: only = ["known"]
+                for pool in subnet.pools:
+                    pool.condition = all_of(pool.condition, KNOWN)
+                del denials[subnet]
+        self._add_classes({subnet: {DENY: ((x, True),)} for subnet, x in denials.items() if x != NEVER}, ALWAYS)
+
+    def _host_profile(self, host: Host, subnets: list[S]) -> Profile:
+        pool = self._place(host, subnets)
+        scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
+        signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
+        if signature not in self._results:
+            self._results[signature] = self._evaluate_host(host, subnets)
+        result = self._results[signature]
+        host.tags = host.tags | {result.tag}
+        denials = {substitute(each, lambda atom: _for_mac(atom, host)) for each in result.denials}
+        if denials not in ({ALWAYS}, {NEVER}):
+            cause = "a host with a reservation is served even if its class or subnet is denied"
+            self._model.note(host.location, self._reserved(host) or "", cause, Severity.SERVICE)
+        return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
+
+    def _evaluate_host(self, host: Host, subnets: list[S]) -> _HostResult:
+        """Compute the settings in which a reservation differs from its subnets and classes."""
+        result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
+        own = {subnet: self._evaluate(subnet, host) for subnet in subnets}
+        differences: dict[S, Parameters] = {subnet: {} for subnet in subnets}
+        for subnet, parameters in own.items():
+            self._check(parameters, subnet)
+            excluded = negate(resolve(subnet.guard, host)) if self._reserved(host) else NEVER
+            result.denials.add(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
+            for key in parameters | self._general[subnet]:
+                decisions = parameters.get(key, UNSET)
+                if key in result.profile or decisions == specialise(self._general[subnet].get(key, UNSET), host):
+                    continue
+                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in own.values()):
+                    result.profile[key] = decisions[0][1]
+                else:
+                    differences[subnet][key] = decisions
+        self._add_classes(differences, Atom(Test.TAG, result.tag))
+        return result
+
+    def _extract_global_settings(self) -> Profile:
+        """Move options and lease times that most subnets share to the global level, and return the global settings."""
+        profiles, global_settings, local = list(self.subnets.values()), Profile(), self._local_keys()
+        for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
+            value, count = Counter(each[key] for each in profiles).most_common(1)[0]
+            if count > len(profiles) // 2 and not any(isinstance(each[key], IncompleteAddresses) for each in profiles):
+                global_settings[key] = value
+                for profile in profiles:
+                    if profile[key] == value:
+                        del profile[key]
+        return global_settings
+
+
+class Levels4(Levels[Subnet]):
+    """The inheritance levels of DHCPv4."""
+
+    def __init__(self, model: ImportModel, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
+        for host in hosts:
+            _extract_hostname(host)
+        super().__init__(model, subnets, hosts)
+        self._report_reserved_routers()
+
+    def _evaluate(self, subnet: Subnet, host: Host | None) -> Parameters:
+        return evaluate(self._model, subnet, host)
 
     def _check(self, parameters: Parameters, subnet: Subnet) -> None:
-        """Report the imported values that ddhcp cannot reproduce."""
         note, location = self._model.note, subnet.location
         if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
             cause = (
@@ -102,83 +203,36 @@ class InheritanceLevels:
             cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
             note(location, subnet.network, cause, Severity.OPERATION)
 
-    def _add_classes(self, conditional: dict[Subnet, Parameters], guard: Condition) -> None:
-        """Generate client classes for options that depend on the request. Subnets with equal values share a class."""
-        sharing: dict[tuple[Key, Decisions], list[Subnet]] = {}
-        for subnet, parameters in conditional.items():
-            for item in parameters.items():
-                sharing.setdefault(item, []).append(subnet)
-        layers: list[ClassSettings] = []
-        for (key, decisions), subnets in sharing.items():
-            start = 0  # each entry must come after the one before it
-            for condition, value in decisions:
-                wanted = all_of(guard, condition), subnets
-                same = (at for at in range(start, len(layers)) if (layers[at].condition, layers[at].subnets) == wanted)
-                start = next(same, len(layers))
-                if start == len(layers):
-                    layers.append(ClassSettings(*wanted))
-                layers[start].profile[key] = value
-        self.classes += layers
+    def _with_defaults(self, profile: Profile, subnet: Subnet) -> Profile:
+        derived = derived_options(subnet)
+        given = {key: value for key, value in profile.items() if value != derived.get(key)}
+        return {ROUTERS: None, DNS_SERVERS: None} | given  # else ddhcp would supply defaults
 
-    def _deny(self, denials: dict[Subnet, Condition]) -> None:
-        for subnet, condition in list(denials.items()):
-            if condition == negate(KNOWN):  # written as: only = ["known"]
-                for pool in subnet.pools:
-                    pool.condition = all_of(pool.condition, KNOWN)
-                del denials[subnet]
-        self._add_classes({subnet: {DENY: ((x, True),)} for subnet, x in denials.items() if x != NEVER}, ALWAYS)
+    def _reserved(self, host: Host) -> object:
+        return host.address
 
-    def _host_profile(self, host: Host, subnets: list[Subnet]) -> Profile:
-        _extract_hostname(host)
-        pool = tuple(self._model.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
-        scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
-        signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
-        if signature not in self._results:
-            self._results[signature] = self._evaluate_host(host, subnets)
-        result = self._results[signature]
-        host.tags = host.tags | {result.tag}
-        denials = {substitute(each, lambda atom: _for_mac(atom, host)) for each in result.denials}
-        if denials not in ({ALWAYS}, {NEVER}):
-            cause = "a host with a reservation is served even if its class or subnet is denied"
-            self._model.note(host.location, host.address or "", cause, Severity.SERVICE)
-        return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
+    def _place(self, host: Host, subnets: list[Subnet]) -> Hashable:
+        return tuple(self._model.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
 
-    def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
-        """Compute the settings in which a reservation differs from its subnets and classes."""
-        result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
-        own = {subnet: evaluate(self._model, subnet, host) for subnet in subnets}
-        differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
-        for subnet, parameters in own.items():
-            self._check(parameters, subnet)
-            excluded = negate(resolve(subnet.guard, host)) if host.address else NEVER
-            result.denials.add(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
-            for key in parameters | self._general[subnet]:
-                decisions = parameters.get(key, UNSET)
-                if key in result.profile or decisions == specialise(self._general[subnet].get(key, UNSET), host):
-                    continue
-                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in own.values()):
-                    result.profile[key] = decisions[0][1]
-                else:
-                    differences[subnet][key] = decisions
-        self._add_classes(differences, Atom(Test.TAG, result.tag))
-        return result
+    def _local_keys(self) -> set[Key]:
+        first = next(iter(self.subnets.values()))[ROUTERS]
+        is_shared = all(each[ROUTERS] == first and _is_on_link(first, subnet) for subnet, each in self.subnets.items())
+        return {key for key in _PER_SUBNET if key != ROUTERS or not is_shared}
 
-    def _extract_global_settings(self) -> Profile:
-        """Move options and lease times that most subnets share to the global level, and return the global settings."""
-        profiles, global_settings = list(self.subnets.values()), Profile()
-        local = set(_PER_SUBNET)
-        if all(
-            each[ROUTERS] == profiles[0][ROUTERS] and _is_on_link(each[ROUTERS], x) for x, each in self.subnets.items()
-        ):
-            local.remove(ROUTERS)
-        for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
-            value, count = Counter(each[key] for each in profiles).most_common(1)[0]
-            if count > len(profiles) // 2 and not any(isinstance(each[key], IncompleteAddresses) for each in profiles):
-                global_settings[key] = value
-                for profile in profiles:
-                    if profile[key] == value:
-                        del profile[key]
-        return global_settings
+    def _report_reserved_routers(self) -> None:
+        profiles = (
+            self.global_settings,
+            *self.subnets.values(),
+            *(each.profile for each in self.classes),
+            *self.hosts.values(),
+        )
+        values = {each.get(ROUTERS) or b"" for each in profiles}
+        routers = {value[at : at + 4] for value in values for at in range(0, len(value), 4)}
+        routers |= {relay.packed for subnet in self.subnets for relay in subnet.relays}
+        for host in self.hosts:
+            if host.address and host.address.packed in routers:
+                cause = "ddhcp does not lease the address of a router or relay agent; configure it statically"
+                self._model.note(host.location, host.address, cause, Severity.SERVICE)
 
 
 def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:

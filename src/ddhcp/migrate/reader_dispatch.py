@@ -12,11 +12,9 @@ from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
 from .format_detection import Format, detect
 from .host_network import HostNetwork
-from .isc import leases as isc_leases
-from .isc.config import LEASE_FILE as ISC_LEASE_FILE
-from .isc.config import Isc, read_defaults
+from .isc.documents import Isc
 from .kea import leases as kea_leases
-from .kea.config import Kea
+from .kea.documents import Kea
 from .model import ImportFailed, ImportModel
 from .report import Location, Severity
 
@@ -47,10 +45,9 @@ class _Readers:
         self._model, self._now, self._files = model, now, Files()
         self._dnsmasq = Dnsmasq(model, host_network, self._files)
         self._openwrt = OpenWrt(self._dnsmasq)
-        self._isc = Isc(model, host_network, self._files)
+        self._isc = Isc(model, host_network, self._files, now)
         self._kea = Kea(model, self._files)
         self._formats = set[Format]()
-        self._omapi_hosts: Location | None = None
 
     def files_of(self, given: Path) -> list[Path]:
         """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
@@ -67,10 +64,9 @@ class _Readers:
             return []
         if given.name == "dnsmasq.conf" and directory.is_dir():  # a copy without the defaults file
             return [given, *_without_backups(directory)]
-        companion = {
-            "dhcp": given.with_name("network"),
-            "dhcpd.conf": given.absolute().parent.parent / "default" / "isc-dhcp-server",
-        }.get(given.name)
+        interfaces = given.absolute().parent.parent / "default" / "isc-dhcp-server"
+        companions = {"dhcp": given.with_name("network"), "dhcpd.conf": interfaces, "dhcpd6.conf": interfaces}
+        companion = companions.get(given.name)
         return [given, companion] if companion and companion.is_file() else [given]
 
     def read(self, path: Path, *, is_named: bool) -> None:
@@ -91,13 +87,13 @@ class _Readers:
             case Format.ISC:
                 self._isc.read(text, name)
             case Format.ISC_DEFAULTS:
-                read_defaults(text, name, self._model)
+                self._isc.read_defaults(text, name)
             case Format.DNSMASQ_DEFAULTS:
                 debian.read(text, name, self._dnsmasq)
             case _:
-                before = dict(self._model.leases)
+                before = dict(self._model.leases), dict(self._model.dhcp6.leases)
                 self._read_leases(kind, text, path)
-                if is_named and self._model.leases == before and path.suffix != ".conf":
+                if is_named and (self._model.leases, self._model.dhcp6.leases) == before and path.suffix != ".conf":
                     cause = "the file adds no leases; if the old server has clients, find the file that it writes"
                     self._model.note(Location(name), "", cause, Severity.SERVICE)
 
@@ -109,9 +105,7 @@ class _Readers:
             case Format.ODHCPD_LEASES:
                 odhcpd_leases.read(text, model)
             case Format.ISC_LEASES:
-                if hosts := isc_leases.read(text, name, model, now):
-                    self._omapi_hosts = Location(name, hosts[0].line)
-                    self._isc.read_statements(hosts, name)
+                self._isc.read_leases(text, name, model)
             case Format.KEA_LEASES:
                 for older in kea_leases.older(path):
                     if earlier := self._files.read(older):
@@ -123,18 +117,11 @@ class _Readers:
         model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
         if sum(bool(formats & family) for family in ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY)) > 1:
             raise ImportFailed(f"the files configure {' and '.join(model.servers)}; import one server at a time")
-        path = Path(model.lease_file or ISC_LEASE_FILE)
-        if self._isc.uses_omapi and path.exists() and (text := self._files.read(path)):
-            self._isc.read_statements(isc_leases.read(text, str(path), ImportModel(), self._now), str(path))
         if Format.OPENWRT in formats:
             self._openwrt.finish()
         if formats & _DNSMASQ_FAMILY:
             self._dnsmasq.finish()
-        if Format.ISC in formats:
-            self._isc.finish()
-        elif self._omapi_hosts:
-            cause = "the lease file declares hosts; pass dhcpd.conf too to import them"
-            model.note(self._omapi_hosts, "", cause, Severity.SERVICE)
+        self._isc.finish()
 
 
 def _without_backups(directory: Path) -> list[Path]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from functools import partial
 from itertools import combinations
 
@@ -19,6 +20,7 @@ from .rules import (
     IncompleteAddresses,
     Key,
     Parameters,
+    Rule,
     Suboption,
     collect,
     first_set,
@@ -54,17 +56,27 @@ def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Pa
     # ddhcp tries the ranges of classes before those of the subnet.
     pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
     reserved = host.address if host and host.address else None if pools else subnet.network[0]
-    if reserved:
-        pools = model.pools_of_reserved(subnet, reserved)
+
+    def note(at: int, cause: str) -> None:
+        if not reserved:
+            model.note(subnet.pools[at].location, "-".join(map(str, subnet.pools[at].ranges[0])), cause)
+
+    pools = model.pools_of_reserved(subnet, reserved) if reserved else pools
+    return across_pools(pools, host, partial(_in_pool, model, subnet, host), note)
+
+
+def across_pools(
+    pools: list[tuple[int, Condition]], host: Host | None, in_pool: Callable[[int | None], Parameters],
+    note: Callable[[int, str], None],
+) -> Parameters:  # fmt: skip
+    """Give each client the parameters of the first of ``pools`` (index and condition) that it may use."""
     usable = [(at, condition) for at, each in pools if (condition := resolve(each, host)) != NEVER]
     if not usable:
-        return _in_pool(model, subnet, host, None)
-    results = {at: _in_pool(model, subnet, host, at) for at, _ in usable}
-    for (one, first), (other, second) in () if reserved else combinations(usable, 2):
+        return in_pool(None)
+    results = {at: in_pool(at) for at, _ in usable}
+    for (one, first), (other, second) in combinations(usable, 2):
         if results[one] != results[other] and not excludes(first, second):
-            pool = subnet.pools[other]
-            cause = "a client that may also use another range gets the options and lease time of that range"
-            model.note(pool.location, "-".join(map(str, pool.ranges[0])), cause)
+            note(other, "a client that may also use another range gets the options and lease time of that range")
     usable[-1] = usable[-1][0], ALWAYS  # other clients get no address
     found: Parameters = {}
     for key in dict.fromkeys(key for each in results.values() for key in each):
@@ -75,11 +87,15 @@ def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Pa
     return found
 
 
+def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
+    """Return the parameters that a subnet's scopes and a host's own give a client in a pool."""
+    applied = set(map(id, inherited))
+    scopes = [*inherited, *(scope for scope in (host.scopes if host else ()) if id(scope) not in applied)]
+    return collect((rule for scope in scopes for rule in scope), partial(resolve, host=host, pool=pool))
+
+
 def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | None) -> Parameters:
-    applied = set(map(id, subnet.scopes))
-    scopes = [*subnet.scopes, *(scope for scope in (host.scopes if host else ()) if id(scope) not in applied)]
-    simplify = partial(resolve, host=host, pool=pool)
-    parameters = collect((rule for scope in scopes for rule in scope), simplify)
+    parameters = applying(subnet.scopes, host, pool)
     model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
     if parameters.get(BOOT_FILE, UNSET) != UNSET:  # otherwise ddhcp would put its own address into siaddr
@@ -88,16 +104,21 @@ def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | 
         parameters[key] = first_set(parameters.get(key, UNSET), ((ALWAYS, value),))
     if not model.ddns.enabled_at:
         parameters.pop(DNS_DOMAIN, None)
-    found = {key: specialise(decisions, host) for key, decisions in parameters.items() if _is_sent(key, parameters)}
+    return sent(parameters, host, OWN_OPTIONS)
+
+
+def sent(parameters: Parameters, host: Host | None, own: Collection[int]) -> Parameters:
+    """Return the parameters that reach a client, without sub-options and the options that ddhcp sets itself."""
+
+    def is_sent(key: Key) -> bool:
+        if isinstance(key, AlwaysSend):
+            return is_sent(key.code) and parameters.get(key.code, UNSET) != UNSET
+        return not isinstance(key, Suboption) and key not in own
+
+    found = {key: specialise(decisions, host) for key, decisions in parameters.items() if is_sent(key)}
     return {key: decisions for key, decisions in found.items() if decisions != UNSET}
 
 
 def specialise(decisions: Decisions, host: Host | None) -> Decisions:
     """Simplify an imported option's conditional values for the client with the reservation ``host``."""
     return prune([(resolve(condition, host), value) for condition, value in decisions]) if decisions[1:] else decisions
-
-
-def _is_sent(key: Key, parameters: Parameters) -> bool:
-    if isinstance(key, AlwaysSend):
-        return _is_sent(key.code, parameters) and parameters.get(key.code, UNSET) != UNSET
-    return not isinstance(key, Suboption) and key not in OWN_OPTIONS

@@ -141,13 +141,13 @@ def spaces_of(parameters: Parameters) -> list[str]:
     return list(dict.fromkeys(key.space for key in parameters if isinstance(key, Suboption)))
 
 
-def encapsulate(parameters: Parameters, space: str) -> Decisions:
-    """Encode the options of a space as code, length and value (RFC 2132 8.4)."""
+def encapsulate(parameters: Parameters, space: str, width: int = 1) -> Decisions:
+    """Encode the options of a space as code, length and value (RFC 2132 8.4), the first two in ``width`` bytes."""
     keys = sorted(key for key in parameters if isinstance(key, Suboption) and key.space == space)
 
     def pack(*values: bytes | None) -> bytes | None:
-        pairs = zip(keys, values, strict=True)
-        return b"".join(bytes((key.code, len(data))) + data for key, data in pairs if data is not None) or None
+        pairs = [(key.code, data) for key, data in zip(keys, values, strict=True) if data is not None]
+        return b"".join(code.to_bytes(width) + len(data).to_bytes(width) + data for code, data in pairs) or None
 
     return combine(pack, *(parameters[key] for key in keys))
 

@@ -3,33 +3,36 @@
 from __future__ import annotations
 
 from collections import Counter
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import TypeVar
 
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
 from .conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
-from .model import Host, ImportFailed, ImportModel, Range, Subnet, SubnetIndex
+from .model import Host, ImportFailed, ImportModel, Range, Subnet, Subnet6, SubnetIndex
 from .report import Severity, printable
 
+_RAPID_COMMIT = "rapid-commit"
 _NOTES_IN_ERROR = 5  # notes quoted if no subnet is left; they usually show why
-_IDENTIFIERS = ("macs", "client_ids", "duids", "called", "circuit_ids", "remote_ids")
+IDENTIFIERS = ("macs", "client_ids", "duids", "called", "circuit_ids", "remote_ids")
+A = TypeVar("A", IPv4Address, IPv6Address)
 # The default of the other servers, and that of ddhcp.
 _SWITCH_DEFAULTS = {
     "authoritative": (False, True),
     "ignore-client-id": (False, False),
-    "rapid-commit": (False, False),
+    _RAPID_COMMIT: (False, False),
     "echo-client-id": (True, True),
 }
 
 
-def select_subnets(model: ImportModel, within: IPv4Network | None) -> list[Subnet]:
-    """Return the subnets that have addresses to assign, in file order. Raises :class:`ImportFailed`."""
+def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None) -> list[Subnet]:
+    """Return the subnets that have addresses to assign, in file order."""
     index = SubnetIndex(model.subnets)
     with_hosts = {index.find(host.address) for host in model.hosts if host.address}
     chosen: list[Subnet] = []
     for subnet in sorted(model.subnets, key=lambda each: each.network):
         network = subnet.network
-        if within is not None and not network.subnet_of(within):
+        if within is not None and not (isinstance(within, IPv4Network) and network.subnet_of(within)):
             continue
         _check_pools(subnet, model)
         if subnet not in with_hosts and not any(pool.ranges for pool in subnet.pools):
@@ -42,12 +45,15 @@ def select_subnets(model: ImportModel, within: IPv4Network | None) -> list[Subne
             model.note(subnet.location, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
         else:
             chosen.append(subnet)
-    if not chosen:
-        notes = [note for note in model.notes if note.severity is Severity.SERVICE] or list(model.notes)
-        causes = [printable(f"{note.location}: {note.text}") for note in notes[:_NOTES_IN_ERROR]]
-        where = f" in {within}" if within else ""
-        raise ImportFailed("\n".join([f"the files define no subnet{where} with a range or a reservation", *causes]))
     return list(filter(set(chosen).__contains__, model.subnets))
+
+
+def nothing_to_serve(model: ImportModel, within: IPv4Network | IPv6Network | None) -> ImportFailed:
+    """Return the error for an import that has left no subnet."""
+    notes = [note for note in model.notes if note.severity is Severity.SERVICE] or list(model.notes)
+    causes = [printable(f"{note.location}: {note.text}") for note in notes[:_NOTES_IN_ERROR]]
+    where = f" in {within}" if within else ""
+    return ImportFailed("\n".join([f"the files define no subnet{where} with a range or a reservation", *causes]))
 
 
 def is_servable(network: IPv4Network) -> bool:
@@ -68,7 +74,7 @@ def _check_pools(subnet: Subnet, model: ImportModel) -> None:
             elif pool.condition == NEVER:
                 cause = "the range is left out, as no DHCP client may use it"
             else:
-                free = _without((first, last), taken)
+                free = without((first, last), taken)
                 pool.ranges += free
                 taken += free
                 if free != [(first, last)] and len({each.condition for each in subnet.pools}) > 1:
@@ -79,7 +85,8 @@ def _check_pools(subnet: Subnet, model: ImportModel) -> None:
                 model.note(pool.location, f"{first}-{last}", cause, Severity.SERVICE)
 
 
-def _without(wanted: Range, taken: list[Range]) -> list[Range]:
+def without(wanted: tuple[A, A], taken: list[tuple[A, A]]) -> list[tuple[A, A]]:
+    """Return the parts of an address range that are in none of the others."""
     free = [wanted]
     for first, last in taken:
         below = [(low, min(high, first - 1)) for low, high in free if low < first]
@@ -87,7 +94,9 @@ def _without(wanted: Range, taken: list[Range]) -> list[Range]:
     return free
 
 
-def select_hosts(model: ImportModel, subnets: list[Subnet], within: IPv4Network | None) -> dict[Host, list[Subnet]]:
+def select_hosts(
+    model: ImportModel, subnets: list[Subnet], within: IPv4Network | IPv6Network | None
+) -> dict[Host, list[Subnet]]:
     """Return the valid reservations, each with the subnets in which it applies."""
     index, served = SubnetIndex(subnets), set(subnets)
     found: dict[Host, list[Subnet]] = {}
@@ -103,7 +112,7 @@ def select_hosts(model: ImportModel, subnets: list[Subnet], within: IPv4Network 
         applies = [home] if home else subnets if host.subnets is None else [x for x in host.subnets if x in served]
         if applies:
             is_local = home or host.subnets is not None or len(applies) == 1
-            _validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
+            validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
         if len(found) >= MAX_RESERVATIONS:
             model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
         elif applies and host.identity != NEVER:
@@ -115,13 +124,13 @@ def select_hosts(model: ImportModel, subnets: list[Subnet], within: IPv4Network 
     return {host: found[host] for host in _merge_by_address([x for x in model.hosts if x in found], model)}
 
 
-def _validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
+def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
     """Remove and report a reservation's invalid or duplicate client identifiers. A ``link`` of "" means all links."""
     if host.identity == NEVER:
         model.note(
             host.location, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE
         )
-    for kind in _IDENTIFIERS:
+    for kind in IDENTIFIERS:
         kept = []
         for value in dict.fromkeys(getattr(host, kind)):
             text = value.lower() if isinstance(value, str) else value.hex(":")
@@ -143,23 +152,29 @@ def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
         if owner is host:
             kept.append(host)
             continue
-        for kind in _IDENTIFIERS:
+        for kind in IDENTIFIERS:
             getattr(owner, kind).extend(getattr(host, kind))
         if (host.hostname, host.scopes, host.tags) != (owner.hostname, owner.scopes, owner.tags):
             model.note(host.location, host.address, "the host now has the settings of the first one with its address")
     return kept
 
 
-def select_switches(model: ImportModel, subnets: list[Subnet]) -> dict[str, bool]:
+def select_switches(model: ImportModel, subnets: list[Subnet], subnets6: list[Subnet6]) -> dict[str, bool]:
     """Return the imported Boolean [dhcp] settings that differ from ddhcp's defaults, by majority of the subnets."""
     found = {}
-    for key, (theirs, ours) in _SWITCH_DEFAULTS.items():
+    for key, (theirs, ours) in _SWITCH_DEFAULTS.items() if subnets else ():
         value = Counter(subnet.switches.get(key, theirs) for subnet in subnets).most_common(1)[0][0]
         for subnet in subnets:
             if subnet.switches.get(key, theirs) != value:
                 model.note(subnet.location, subnet.network, f"{key} is now {str(value).lower()} for all subnets")
         if value != ours:
             found[key] = value
+    if not subnets and Counter(each.rapid_commit for each in subnets6).most_common(1)[0][0]:
+        found[_RAPID_COMMIT] = True
+    for each in subnets6:
+        if each.rapid_commit != (is_on := _RAPID_COMMIT in found):
+            cause = f"rapid-commit is now {str(is_on).lower()}, as it is one setting for all subnets of both families"
+            model.note(each.location, each.network, cause)
     return found
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 
 from ...dhcp import Kind
@@ -12,6 +12,7 @@ from .. import hosts_file
 from ..conditions import ALWAYS, CIRCUIT_ID, KNOWN, MAC, NEVER, REMOTE_ID, Atom, Condition, Test, all_of, any_of, negate
 from ..files import Files, in_directory, locate
 from ..host_network import HostNetwork
+from ..ipv6.options import ENTERPRISE_BYTES
 from ..model import NO_EQUIVALENT, Host, ImportFailed, ImportModel, SubnetIndex
 from ..options import (
     DOMAIN_NAME,
@@ -31,7 +32,10 @@ from ..report import Location, Severity
 from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, AlwaysSend, Rule, restrict
 from . import keywords, tags
 from .options import value_of
+from .options6 import match6, option6_rules
+from .ranges6 import Range6, parse_range
 from .subnets import DEFAULT_DOMAIN, DEFAULT_LEASE_S, Range, Service, SubnetBuilder
+from .subnets6 import Service6, SubnetBuilder6, host6
 from .syntax import duration_s, fields_of, octets, starts_with_tag
 from .tags import Tagged, tag_of
 
@@ -42,6 +46,7 @@ _SWITCHES = {
     "dhcp-rapid-commit": "rapid-commit",
     "dhcp-ignore-clid": "ignore-client-id",
 }
+_OPTION6 = "option6:"
 _SIADDR = 255  # dnsmasq's pseudo option server-ip-address
 _EVERYWHERE = IPv4Network("0.0.0.0/0")
 
@@ -52,8 +57,9 @@ class Dnsmasq:
     def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
         self.model, self.host_network, self._files = model, host_network, files
         self.names = hosts_file.HostNames()
-        self.disabling: list[str] = []  # a front end's commands that switch DHCPv4 off
-        self._service = Service()
+        self.disabling: list[str] = []  # a front end's commands that switch DHCP off
+        self._service, self._service6 = Service(), Service6()
+        self._hosts: dict[Host, list[IPv6Address]] = {}
         self._hosts_files = [(Location(""), hosts_file.HOSTS)]
         self._boots: list[tuple[Location, list[str]]] = []
         self._range_lines: list[str] = []
@@ -76,18 +82,13 @@ class Dnsmasq:
                 self._service.switches[_SWITCHES[key]] = True
             elif key == "enable-tftp":
                 self._other_services.add("TFTP")
-            elif key in keywords.IPV6:
-                self.note_ipv6(location, line.strip())
+            elif key == "enable-ra":
+                self._service6.advertises = True
             elif (key or values) and not keywords.has_no_effect(key):
                 self.model.note(location, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
         except (ValueError, ImportFailed, OSError) as error:
             is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
             self.model.note(location, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
-
-    def note_ipv6(self, location: Location, statement: str) -> None:
-        """Report an IPv6 setting, for which the old server must keep running."""
-        self.model.note_ipv6(location, statement)
-        self._other_services.add("IPv6")
 
     # --- files ---
 
@@ -123,7 +124,7 @@ class Dnsmasq:
             tag = rest.pop(0)
             (requires if tag.startswith(("tag:", "net:")) else sets).append(tag_of(tag))
         if ":" in rest[0]:
-            self.note_ipv6(location, f"dhcp-range={','.join(values)}")
+            self._service6.ranges.append(parse_range(location, f"dhcp-range={','.join(values)}", sets, requires, rest))
             return
         first, last, *more = [*rest, ""][: max(2, len(rest))]
         if last == "proxy":
@@ -145,6 +146,10 @@ class Dnsmasq:
         name, *where = values
         if name == "#":
             raise ValueError("the domain in resolv.conf is not imported; set the option domain-name")
+        if where and ":" in where[0]:
+            cause = "a domain for IPv6 addresses is not imported; set the option domain-name in their subnet"
+            self.model.note(location, name, cause, Severity.OPERATION)
+            return
         interface = self.host_network.of_interface(where[0]) if where else None
         network = interface.network if interface else IPv4Network(where[0], strict=False) if where else _EVERYWHERE
         last = IPv4Address(where[1]) if where[1:] and is_address(where[1]) else network[-1]
@@ -155,10 +160,13 @@ class Dnsmasq:
     def _interface(self, location: Location, values: list[str]) -> None:
         self.model.interfaces += [value for value in values if value not in ("", "lo")]
 
-    def _no_interface(self, location: Location, values: list[str]) -> None:
-        self.model.excluded_interfaces += values
+    def _no_interface(self, location: Location, values: list[str], versions: tuple[int, ...] = (4, 6)) -> None:
+        self.model.excluded_interfaces += values if 4 in versions else []
+        self.model.dhcp6.excluded_interfaces += values if 6 in versions else []
 
     def _listen(self, location: Location, values: list[str]) -> None:
+        for address6 in (IPv6Network(value) for value in values if ":" in value):
+            self._interface(location, [self.host_network.interface_in(address6)])
         for address in map(IPv4Interface, filter(is_address, values)):
             if not address.is_loopback:
                 self._interface(location, [self.host_network.interface_in(address.network)])
@@ -177,11 +185,13 @@ class Dnsmasq:
         self._hosts_files = [each for each in self._hosts_files if each[0].file]
 
     def _host_record(self, location: Location, values: list[str]) -> None:
-        for address in filter(is_address, values):
-            self.names.learn(address, [value for value in values if not is_address(value)])
+        addresses = [value for value in values if is_address(value) or ":" in value]
+        for address in addresses:
+            self.names.learn(address, [value for value in values if value not in addresses])
 
     def _host(self, location: Location, values: list[str]) -> None:
         host, patterns, foreign = Host(location, scopes=[[]]), list[Condition](), list[str]()
+        host.declaration, addresses6 = ",".join(values), list[IPv6Address]()
         for value in filter(None, values):
             if value.startswith(("set:", "net:")):
                 host.tags.add(tag_of(value))
@@ -192,7 +202,7 @@ class Dnsmasq:
             elif "*" in value:
                 patterns.append(_mac_pattern(value))
             elif value[0] == "[":
-                self.model.note_ipv6(location, value)
+                addresses6 += self._host_address6(location, value)
             elif not _host_field(host, value):
                 foreign.append(value)
         for value in foreign:  # dnsmasq still finds the host by its other identifiers
@@ -203,29 +213,59 @@ class Dnsmasq:
         if host.identity == NEVER and host.hostname:
             host.called, host.hostname = [host.hostname], ""
         if host.identity != NEVER or not patterns:
-            self.model.hosts.append(host)
+            self._hosts[host] = addresses6
             for tag in host.tags:
-                self._service.tags.set(tag, Atom(Test.TAG, tag))
+                self._set_tag(tag, Atom(Test.TAG, tag))
+
+    def _host_address6(self, location: Location, value: str) -> list[IPv6Address]:
+        address, _, length = value.strip("[]").partition("/")
+        try:
+            found = IPv6Address(address)
+        except ValueError as error:
+            self.model.note(location, value, error, Severity.SERVICE)
+            return []
+        if length not in ("", "128"):
+            self.model.note(location, value, "only the first address of the block is reserved", Severity.SERVICE)
+        return [found]
 
     def _wildcard_host(self, host: Host, condition: Condition) -> None:
         if host.address or host.hostname:
             raise ValueError("hosts that match a wildcard cannot share an address or name")
         for tag in (*host.tags, "known"):
-            self._service.tags.set(tag, condition)
+            self._set_tag(tag, condition)
         self._service.flags.append(Tagged(host.location, [], restrict(host.scopes[0], condition)))
+        self._service6.flags.append(Tagged(host.location, [], restrict(host6(host, [], []).scopes[0], condition)))
 
     # --- tags ---
 
-    def _class(self, location: Location, values: list[str], code: int) -> None:
-        self._service.tags.set(tag_of(values[0]), _contains(code, _value(values).encode()))
+    def _set_tag(self, tag: str, condition: Condition) -> None:
+        self._service.tags.set(tag, condition)
+        self._service6.tags.set(tag, condition)
+
+    def _vendor_class(self, location: Location, values: list[str]) -> None:
+        if values[2:] and values[1].startswith("enterprise:"):  # DHCPv6 needs it, and DHCPv4 ignores it
+            self._set_tag(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values[1:]).encode()))
+        else:
+            self._service.tags.set(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values).encode()))
+            self._service6.tags.set(tag_of(values[0]), NEVER)
+
+    def _user_class(self, location: Location, values: list[str]) -> None:
+        self._set_tag(tag_of(values[0]), _contains(USER_CLASS, _value(values).encode()))
 
     def _agent(self, location: Location, values: list[str], field: str) -> None:
-        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, octets(_value(values))))
+        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, data := octets(_value(values))))
+        rest = data[ENTERPRISE_BYTES:] if field == REMOTE_ID else b""  # dnsmasq compares the whole of option 37
+        self._service6.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, rest) if rest else NEVER)
 
     def _mac(self, location: Location, values: list[str]) -> None:
-        self._service.tags.set(tag_of(values[0]), _mac_pattern(_value(values)))
+        self._set_tag(tag_of(values[0]), _mac_pattern(_value(values)))
 
     def _match(self, location: Location, values: list[str]) -> None:
+        if "".join(values[1:2]).startswith(_OPTION6):
+            self._service.tags.set(tag_of(values[0]), NEVER)
+            self._service6.tags.set(tag_of(values[0]), match6(values[1].removeprefix(_OPTION6), values[2:]))
+            return
+        self._service6.tags.set(tag_of(values[0]), NEVER)
         code = code_of("".join(values[1:2]).removeprefix("option:"))
         if ":*" in _value(values) or "*:" in _value(values):
             raise ValueError("wildcards in option values are not supported")
@@ -237,26 +277,26 @@ class Dnsmasq:
         name = _value(values)
         test = Test.STARTS if name.endswith("*") else Test.EQUALS
         spellings = (name, name.lower(), name.upper(), name.capitalize())  # dnsmasq ignores case, ddhcp does not
-        self._service.tags.set(
-            tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings)
-        )
+        self._set_tag(tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings))
 
     def _tag_if(self, location: Location, values: list[str]) -> None:
         added = [tag_of(value) for value in values if value.startswith("set:")]
-        self._service.tags.derived.append(([tag_of(value) for value in values if not value.startswith("set:")], added))
+        for each in (self._service.tags, self._service6.tags):
+            each.derived.append(([tag_of(value) for value in values if not value.startswith("set:")], added))
 
     def _flag(self, location: Location, values: list[str], key: str) -> None:
         if any(values) or key == BROADCAST:
-            self._service.flags.append(
-                Tagged(location, [tag_of(value) for value in values if value], [Rule(key, True)])
-            )
+            flag = Tagged(location, [tag_of(value) for value in values if value], [Rule(key, True)])
+            self._service.flags.append(flag)
+            self._service6.flags += [flag] if key == DENY else []
 
     # --- options ---
 
     def _option(self, location: Location, values: list[str], *, is_forced: bool = False) -> None:
         required, space, (name, *given) = _option_fields(values)
-        if name.startswith("option6:"):
-            self.model.note_ipv6(location, name)
+        if name.startswith(_OPTION6):
+            rules = option6_rules(name.removeprefix(_OPTION6), space, given, is_forced=is_forced)
+            self._service6.options.append(Tagged(location, required, rules))
             return
         code = int(name) if name.isdecimal() else code_of(name.removeprefix("option:"))
         data, kind = value_of(0 if space else code, given) if any(given) else (b"", Kind.BYTES)
@@ -281,17 +321,32 @@ class Dnsmasq:
         for location, values in self._boots:
             self._resolve_boot(location, *tags.split(values))
         SubnetBuilder(self._service, model, self.host_network).build()
-        model.interfaces = model.interfaces or ["*"]
+        model.interfaces = model.dhcp6.interfaces = model.interfaces or ["*"]
+        taken_over = SubnetBuilder6(self._service6, self._service, model, self.host_network).build()
         self._complete_hosts()
         if self._service.has_dns:
             model.dns_domains = [each[1].decode() for each in self._service.domains]
-        if services := sorted(self._other_services | ({"DNS"} if self._service.has_dns else set())):
+        self._advise_switching_off(taken_over)
+
+    def _advise_switching_off(self, taken_over: list[Range6]) -> None:
+        services = self._other_services | ({"DNS"} if self._service.has_dns else set())
+        services |= {"IPv6"} if len(taken_over) < len(self._service6.ranges) else set()
+        also = f"The old server also provides {', '.join(sorted(services))}."
+        if services and self._range_lines:
             how = "run" if self.disabling else "remove these lines and restart it"
-            step = f"The old server also provides {', '.join(services)}. To switch off only its DHCPv4, {how}:"
-            model.next_steps[step] = self.disabling or self._range_lines
+            self.model.next_steps[f"{also} To switch off only its DHCPv4, {how}:"] = self.disabling or self._range_lines
+        if services and (lines := [f"{x.location}: {x.text}" for x in taken_over if not self.disabling]):
+            self.model.dhcp6.next_steps[f"{also} To switch off its DHCPv6, remove these lines and restart it:"] = lines
+
+    def keeps_ipv6(self, location: Location, statement: str, cause: str) -> None:
+        """Report an IPv6 setting of a front end that stays with the old server."""
+        self.model.note(location, statement, cause, Severity.OPERATION)
+        self._other_services.add("IPv6")
 
     def _read_hosts_files(self) -> None:
-        needs_address = any(host.address is None and (host.hostname or host.called) for host in self.model.hosts)
+        needs_address = any(
+            (host.address is None or self._service6.ranges) and (host.hostname or host.called) for host in self._hosts
+        )
         for location, path in self._hosts_files if self._service.has_dns else ():
             try:
                 for each in in_directory(path) if path.is_dir() else [path]:
@@ -311,14 +366,22 @@ class Dnsmasq:
 
     def _complete_hosts(self) -> None:
         """Give named hosts their address from the hosts files, as dnsmasq does."""
-        hosts, index = self.model.hosts, SubnetIndex(self.model.subnets)
+        hosts, index, subnets6 = self._hosts, SubnetIndex(self.model.subnets), self.model.dhcp6.subnets
         reserved = {host.address for host in hosts}
         domain = "".join(each[1].decode() for each in self._service.domains[:1])
-        for host in hosts:
-            address = self.names.address_of(host.hostname or "".join(host.called), domain)
+        for host, addresses6 in hosts.items():
+            name = host.hostname or "".join(host.called)
+            address, listed = self.names.address_of(name, domain), self.names.address6_of(name, domain)
+            if not addresses6 and listed and any(listed in each.network for each in subnets6):
+                addresses6.append(listed)
             if host.address is None and address and address not in reserved and index.find(address):
                 host.address = address
                 reserved.add(address)
+            # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
+            if subnets6 and (addresses6 or not host.address):
+                self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))
+            if host.address or not addresses6:
+                self.model.hosts.append(host)
             if host.address and self._service.domains:
                 names = [name for _, name, first, last in self._service.domains if first <= host.address <= last]
                 host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, names[-1] if names else None)])
@@ -359,7 +422,7 @@ def _option_fields(values: list[str]) -> tuple[list[str], str, list[str]]:
     """Split a dnsmasq dhcp-option into its tags, its encapsulation, and the option with its values."""
     required, space = list[str](), ""
     for at, value in enumerate(values):
-        if value.isdecimal() or value.startswith(("option:", "option6:")):
+        if value.isdecimal() or value.startswith(("option:", _OPTION6)):
             return required, space, values[at:]
         if value.startswith(("vendor:", "encap:", "vi-encap:")):
             space = value
@@ -393,14 +456,15 @@ _HANDLERS: dict[str, Callable[[Dnsmasq, Location, list[str]], None]] = {
     **dict.fromkeys(("conf-file", "conf-dir"), Dnsmasq._include),
     **dict.fromkeys(("dhcp-hostsfile", "dhcp-hostsdir"), partial(Dnsmasq._include, prefix="dhcp-host=")),
     **dict.fromkeys(("dhcp-optsfile", "dhcp-optsdir"), partial(Dnsmasq._include, prefix="dhcp-option=")),
-    **dict.fromkeys(("except-interface", "no-dhcp-interface", "no-dhcpv4-interface"), Dnsmasq._no_interface),
+    **dict.fromkeys(("except-interface", "no-dhcp-interface"), Dnsmasq._no_interface),
+    "no-dhcpv4-interface": partial(Dnsmasq._no_interface, versions=(4,)),
+    "no-dhcpv6-interface": partial(Dnsmasq._no_interface, versions=(6,)),
     "read-ethers": Dnsmasq._ethers, "dhcp-leasefile": Dnsmasq._lease_file, "dhcp-lease": Dnsmasq._lease_file,
     "dhcp-range": Dnsmasq._range, "domain": Dnsmasq._domain, "domain-suffix": Dnsmasq._domain,
     "interface": Dnsmasq._interface, "listen-address": Dnsmasq._listen, "port": Dnsmasq._port,
     "addn-hosts": Dnsmasq._add_hosts_file, "hostsdir": Dnsmasq._add_hosts_file, "no-hosts": Dnsmasq._no_hosts,
     "host-record": Dnsmasq._host_record, "dhcp-host": Dnsmasq._host, "dhcp-mac": Dnsmasq._mac,
-    "dhcp-vendorclass": partial(Dnsmasq._class, code=VENDOR_CLASS),
-    "dhcp-userclass": partial(Dnsmasq._class, code=USER_CLASS),
+    "dhcp-vendorclass": Dnsmasq._vendor_class, "dhcp-userclass": Dnsmasq._user_class,
     "dhcp-circuitid": partial(Dnsmasq._agent, field=CIRCUIT_ID),
     "dhcp-remoteid": partial(Dnsmasq._agent, field=REMOTE_ID),
     "dhcp-match": Dnsmasq._match, "dhcp-name-match": Dnsmasq._name_match, "tag-if": Dnsmasq._tag_if,

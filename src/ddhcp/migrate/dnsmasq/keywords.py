@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..report import Severity
 
-# DNS, TFTP, logging and the process itself: no effect on the replies to DHCPv4 clients.
+# DNS, TFTP, logging and the process itself: no effect on the replies to DHCP clients.
 _NO_EFFECT_PREFIXES = (
     "tftp-", "dnssec", "auth-", "log-", "quiet-", "filter", "rebind-", "add-", "strip-", "connmark-", "bind-", "dns-",
     "cache-", "bogus-", "mx-", "dump", "local", "max-", "min-",
@@ -16,17 +16,17 @@ _NO_EFFECT = frozenset((
     "domain-needed", "alias", "edns-packet-max", "srv-host", "txt-record", "caa-record", "ptr-record", "naptr-record",
     "cname", "interface-name", "dynamic-host", "synth-domain", "clear-on-reload", "stop-dns-rebind", "proxy-dnssec",
     "trust-anchor", "conntrack", "ipset", "nftset", "umbrella", "fast-dns-retry", "use-stale-cache", "no-ident",
-    "enable-dbus", "enable-ubus", "no-dhcpv6-interface", "dhcp-sequential-ip", "no-ping",
+    "enable-dbus", "enable-ubus", "dhcp-duid", "dhcp-sequential-ip", "no-ping",
     "dhcp-no-override", "dhcp-fqdn", "dhcp-client-update", "dhcp-ttl", "leasefile-ro", "dhcp-scriptuser", "script-arp",
     "script-on-renewal", "dhcp-pxe-vendor",
 ))  # fmt: skip
-IPV6 = frozenset(("enable-ra", "ra-param", "dhcp-duid"))
 
 _SCRIPT = "scripts are not imported; use hook.command", Severity.OPERATION
 _MENU = "ddhcp has no PXE boot menu; set boot-file, or keep the menu with a dhcp-range in proxy mode", Severity.OPTIONS
 # Explanations for the import report, in place of the generic "no equivalent".
 CAUSES = {
     "dhcp-script": _SCRIPT, "dhcp-luascript": _SCRIPT, "pxe-service": _MENU, "pxe-prompt": _MENU,
+    "ra-param": ("ddhcp sends no router advertisements; set these parameters in radvd.conf", Severity.OPERATION),
     "dhcp-relay": ("ddhcp is not a relay agent", Severity.SERVICE),
     "bootp-dynamic": ("BOOTP clients need a reservation", Severity.SERVICE),
     "conf-script": ("the script is not run; import its output", Severity.SERVICE),
@@ -40,5 +40,5 @@ CAUSES = {
 
 
 def has_no_effect(key: str) -> bool:
-    """Return whether a dnsmasq setting leaves the DHCPv4 service unchanged."""
+    """Return whether a dnsmasq setting leaves the DHCP service unchanged."""
     return key in _NO_EFFECT or key.startswith(_NO_EFFECT_PREFIXES)

@@ -20,6 +20,7 @@ _DEFAULT_START, _DEFAULT_LIMIT, _DEFAULT_LEASE = "100", "150", "12h"
 _DEFAULT_MASK = "255.255.255.0"
 _MAX_ALIASES = 8  # in a chain of "@NAME" devices, which may be a loop
 _IPV6_OPTIONS = ("dhcpv6", "ra", "ndp", "duid", "hostid")
+_ODHCPD = "not imported; odhcpd keeps serving DHCPv6 and router advertisements beside ddhcp"
 _BROADCAST_TAG = "needs-broadcast"
 _VALUES = {
     "domain": "domain", "leasefile": "dhcp-leasefile", "port": "port", "dhcphostsfile": "dhcp-hostsfile",
@@ -78,9 +79,9 @@ class OpenWrt:
 
     def _note_ipv6(self, section: Section) -> None:
         if section.kind == "boot6":
-            self.dnsmasq.note_ipv6(section.location, "config boot6")
+            self.dnsmasq.keeps_ipv6(section.location, "config boot6", _ODHCPD)
         for key in filter(section.is_on, _IPV6_OPTIONS):  # "ignore" switches off only DHCPv4
-            self.dnsmasq.note_ipv6(section.locations[key], f"option {key} {section.get(key)}")
+            self.dnsmasq.keeps_ipv6(section.locations[key], f"option {key} {section.get(key)}", _ODHCPD)
 
     def _translate(self, section: Section) -> None:
         note, title = self.dnsmasq.model.note, f"config {section.kind} {section.name}".strip()

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 import tomllib
+from ipaddress import IPv4Network
 from typing import Any
 
 from ..model import NO_EQUIVALENT, ImportFailed
+from ..options import is_address
 from ..report import Location, Severity
 from .config import Dnsmasq
 
@@ -15,7 +17,7 @@ NO_EFFECT = frozenset(("logging",))  # keys of [dhcp] that do not affect replies
 _READS_ALL = re.compile(r"# Pi-hole configuration file \(v6\.0(\.[0-3])?\)")  # later versions read only *.conf
 _SWITCHES = {
     "multiDNS": "dhcp-option=option:dns-server,0.0.0.0,0.0.0.0,0.0.0.0", "rapidCommit": "dhcp-rapid-commit",
-    "ignoreUnknownClients": "dhcp-ignore=tag:!known", "ipv6": "enable-ra",
+    "ignoreUnknownClients": "dhcp-ignore=tag:!known",
 }  # fmt: skip
 
 
@@ -31,7 +33,9 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
         dnsmasq.model.note(_location(text, name, "dhcp.active"), "active = false", cause, Severity.SERVICE)
     for entry in _strings(dns.get("hosts")):
         dnsmasq.names.read(entry)
-    lines = _dhcp_lines(dhcp, dns)
+    start = str(dhcp.get("start", ""))
+    attached = dnsmasq.host_network.interface_in(IPv4Network(start)) if is_address(start) else ""
+    lines = _dhcp_lines(dhcp, dns, dns.get("interface") or attached or "eth0")
     if _table(_table(document, "ntp"), "ipv4").get("active"):
         lines.append(("ntp.active", "dhcp-option=option:ntp-server,0.0.0.0"))
     if misc.get("etc_dnsmasq_d"):
@@ -44,7 +48,7 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
     dnsmasq.disabling = ["pihole-FTL --config dhcp.active false"]
 
 
-def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any]) -> list[tuple[str, str]]:
+def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any], interface: str) -> list[tuple[str, str]]:
     """Translate Pi-hole's DHCP settings into (Pi-hole key, dnsmasq line) pairs, removing used keys from ``dhcp``."""
     lines = [("dhcp.active", f"dhcp-leasefile={LEASE_FILE}"), ("dhcp.active", "dhcp-authoritative")]
     fields = [str(dhcp.pop(key, "")) for key in ("start", "end", "netmask", "leaseTime")]
@@ -58,6 +62,10 @@ def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any]) -> list[tuple[str, st
     if dns.get("listeningMode") in ("SINGLE", "BIND"):
         lines.append(("dns.interface", f"interface={dns.get('interface', '')}"))
     lines.append(("dns.port", f"port={dns.get('port', 53)}"))
+    if dhcp.pop("ipv6", False):
+        servers = "[::],[::],[fd00::],[fd00::],[fe80::],[fe80::]" if dhcp.get("multiDNS") else "[::]"
+        lines.append(("dhcp.ipv6", f"dhcp-option=option6:dns-server,{servers}"))
+        lines.append(("dhcp.ipv6", f"dhcp-range=::,constructor:{interface},ra-names,ra-stateless,64"))
     lines += ((f"dhcp.{key}", line) for key, line in _SWITCHES.items() if dhcp.pop(key, False))
     return lines + [("dhcp.hosts", f"dhcp-host={host}") for host in _strings(dhcp.pop("hosts", []))]
 

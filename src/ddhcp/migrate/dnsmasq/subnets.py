@@ -40,6 +40,7 @@ from .tags import Tagged, Tags, matches, select
 
 DEFAULT_LEASE_S, MIN_LEASE_S = 3600, 120
 OWN_ADDRESS = IPv4Address(0)
+PROTOCOL_TAG = "dhcpv6"  # dnsmasq sets it for every DHCPv6 request
 DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option sets it
 
 
@@ -75,7 +76,11 @@ class SubnetBuilder:
 
     def __init__(self, service: Service, model: ImportModel, host_network: HostNetwork) -> None:
         self._service, self._model, self._host_network = service, model, host_network
-        self._set_tags = {*service.tags.evaluate(()), *(tag for each in service.ranges for tag in each.sets)}
+        self._set_tags = {
+            PROTOCOL_TAG,
+            *service.tags.evaluate(()),
+            *(tag for each in service.ranges for tag in each.sets),
+        }
 
     def build(self) -> None:
         """Group dnsmasq's ranges by network and evaluate the settings for each."""
@@ -87,7 +92,7 @@ class SubnetBuilder:
             networks.setdefault(self._network_of(each), []).append(each)
         interfaces = {network: self._interface_of(network, ranges) for network, ranges in networks.items()}
         model.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
-        for setting in (*service.options, *service.boots, *service.flags):
+        for setting in (*service.options, *service.boots, *service.flags) if networks else ():
             for tag in sorted({tag.lstrip("!") for tag in setting.tags} - self._set_tags - set(interfaces.values())):
                 cause = "nothing sets this tag; if it names an interface, import on the old server"
                 severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS

@@ -1,22 +1,26 @@
-"""Read ISC dhcpd's lease file (dhcpd.leases(5)), an append-only log with times in UTC."""
+"""Read ISC dhcpd's lease files for DHCPv4 and DHCPv6 (dhcpd.leases(5)), append-only logs with times in UTC."""
 
 from __future__ import annotations
 
+import sys
 from datetime import UTC, datetime
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Network
 
-from ..model import PROGRESS_LINES, ImportModel, Lease
+from ..model import NO_TEMPORARY, PROGRESS_LINES, ImportModel, Lease, Lease6
 from ..options import parse_hex
 from ..report import Location, Severity
-from .syntax import Quoted, Statement, parse
+from .options import octets
+from .syntax import IA_KEYWORDS, Quoted, Statement, parse
 
 _TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}
+_IAID_BYTES = 4
 _ENDED = ("free", "backup", "expired", "released", "reset")
 
 
 def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement]:
     """Read dhcpd.leases, and return the host declarations added through OMAPI. ``now`` is wall-clock time."""
     hosts: dict[str, Statement] = {}
+    is_little_endian = sys.byteorder == "little"  # as dhcpd assumes for files that do not say
     for number, statement in enumerate(parse(text, name)):
         if number % PROGRESS_LINES == 0:
             model.progress(f"{name}: line {statement.line}")
@@ -27,6 +31,10 @@ def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement
                 model.note(Location(name, statement.line), "", "malformed lease, skipped", Severity.SERVICE)
                 continue
             model.leases[lease.address] = lease
+        elif statement.keyword == "authoring-byte-order":
+            is_little_endian = statement.words[-1] == "little-endian"
+        elif statement.keyword in IA_KEYWORDS:
+            _read_ia(statement, Location(name, statement.line), model, now, is_little_endian=is_little_endian)
         elif statement.words[:1] == ["host"] and len(statement.words) == 2 and statement.block is not None:
             hosts.pop(statement.words[1], None)
             if all(each.words != ["deleted"] for each in statement.block):
@@ -52,6 +60,32 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
     if state in _ENDED:
         ends_at = min(ends_at or 0.0, now)
     return Lease(IPv4Address(address), kind, hardware, client_id, ends_at, hostname, is_declined=state == "abandoned")
+
+
+def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, *, is_little_endian: bool) -> None:
+    """Read the bindings of an IA. Its key is the IAID, in the byte order of the server's machine, and the DUID."""
+    try:
+        key = octets(ia.words[1])
+        duid, iaid = key[_IAID_BYTES:], int.from_bytes(key[:_IAID_BYTES], "little" if is_little_endian else "big")
+        for each in ia.block or ():
+            if each.keyword not in ("iaaddr", "iaprefix"):
+                continue
+            given = {part.keyword: part.words for part in each.block or ()}
+            leased, state, ends_at = IPv6Network(each.words[1]), given["binding"][2], _parse_expiry(given["ends"])
+            if state in _ENDED:
+                ends_at = min(ends_at or 0.0, now)
+            if ia.keyword != "ia-ta":
+                name, is_declined = _dns_label(each.block or []), state == "abandoned"
+                model.dhcp6.leases[leased] = Lease6(location, leased, duid, iaid, ends_at, name, b"", is_declined)
+            elif ends_at is None or ends_at > now:
+                model.note(location, leased[0], NO_TEMPORARY, Severity.SERVICE)
+    except (ValueError, LookupError, OverflowError):
+        model.note(location, "", "malformed lease, skipped", Severity.SERVICE)
+
+
+def _dns_label(block: list[Statement]) -> bytes:
+    names = [each.words[-1] for each in block if each.words[:2] == ["set", "ddns-fwd-name"]]
+    return "".join(names[:1]).partition(".")[0].encode("latin-1", "replace")
 
 
 def _parse_expiry(words: list[str]) -> float | None:

@@ -28,6 +28,7 @@ VENDOR_SPACE, SITE_SPACE = "vendor-option-space", "site-option-space"
 _TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
 _SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
 _ENTERPRISES = "vendor"  # the space of option 125, whose codes are enterprise numbers
+_UNFINISHED_HEX = re.compile(r"(?:[0-9a-fA-F]{1,2}:)+")  # it continues on the next line
 _SITE_CODES = range(128, 255)
 
 
@@ -38,6 +39,17 @@ class Options:
         # dhcpd still has the captive portal at the code of RFC 7710.
         self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}
         self._containers: dict[str, Key] = {}  # the option that encapsulates each space
+        self._wide_spaces = set[str]()
+
+    def declare_wide(self, statement: Statement) -> bool:
+        """Read ``option space NAME``, and return whether its codes and lengths have two bytes, as in DHCPv6."""
+        if is_wide := is_wide_space(statement):
+            self._wide_spaces.add(statement.words[2].lower())
+        return is_wide
+
+    def is_wide(self, space: str) -> bool:
+        """Return whether an option space is one for DHCPv6."""
+        return space in self._wide_spaces
 
     def define(self, statement: Statement) -> None:
         """Read dhcpd's option definition ``option NAME code N = TYPE``. Raises ValueError."""
@@ -66,25 +78,15 @@ class Options:
         kind = self._defined[name][1] if name in self._defined else standard
         if not kind or kind.startswith("domain-list"):
             return encode(DOMAIN_SEARCH if kind else code, statement.values(2))
-        fields = [each.strip() for each in re.sub(r"array of|[{}]", "", kind).split(",")]
-        words = [word for word in statement.words[2:] if isinstance(word, Quoted) or word != ","]
-        if "array" in kind and not kind.startswith("array"):
-            fields += fields[-1:] * (len(words) - len(fields))
-        if not words or len(words) % len(fields) or ("array" not in kind and len(words) > len(fields)):
-            raise ValueError("the number of values does not match the option's type; is a semicolon missing?")
         data = b""
-        for field, word in zip(cycle(fields), words):
+        for field, word in typed_words(kind, statement):
             if field == "ip-address":
                 addresses = resolve(word)
                 data += b"".join(
                     each.packed for each in (addresses if kind == "array of ip-address" else addresses[:1])
                 )
-            elif field == "text" and not isinstance(word, Quoted):
-                data += word.encode()
             else:
-                data += (
-                    octets(word) if field.startswith(("text", "string", "encapsulate")) else encode_typed(field, word)
-                )
+                data += encode_word(field, word)
         return data
 
     def derive(self, parameters: Parameters) -> None:
@@ -103,6 +105,36 @@ class Options:
             if isinstance(key, Suboption) and key.code in _SITE_CODES:
                 chosen = combine(partial(_if_selected, key.space), site, parameters[key])
                 parameters[key.code] = first_set(chosen, parameters.get(key.code, UNSET))
+
+
+def is_wide_space(statement: Statement) -> bool:
+    """Return whether ``option space NAME`` declares codes and lengths of two bytes."""
+    return "code width 2 length width 2" in statement.text().lower()
+
+
+def typed_words(kind: str, statement: Statement) -> list[tuple[str, str]]:
+    """Pair the values of ``option NAME VALUE`` with the fields of a declared type. Raises ValueError."""
+    fields = [each.strip() for each in re.sub(r"array of|[{}]", "", kind).split(",")]
+    words: list[str] = []
+    for word in statement.words[2:]:
+        if words and _UNFINISHED_HEX.fullmatch(words[-1]) and not isinstance(words[-1], Quoted):
+            words[-1] += word
+        elif isinstance(word, Quoted) or word != ",":
+            words.append(word)
+    if ("array" in kind and not kind.startswith("array")) or fields[-1] == "domain-list":
+        fields += fields[-1:] * (len(words) - len(fields))
+    if not words or len(words) % len(fields) or ("array" not in kind and len(words) > len(fields)):
+        raise ValueError("the number of values does not match the option's type; is a semicolon missing?")
+    return list(zip(cycle(fields), words))
+
+
+def encode_word(field: str, word: str) -> bytes:
+    """Encode one field of a dhcpd option. Raises ValueError."""
+    if field == "text" and not isinstance(word, Quoted):
+        return word.encode()
+    if field.startswith(("text", "string", "encapsulate")):
+        return octets(word)
+    return encode_typed("fqdn" if field == "domain-list" else field, word)
 
 
 def _if_selected(space: str, selected: str | None, data: bytes | None) -> bytes | None:

@@ -105,14 +105,31 @@ class HostScope(Scope):
         return [replace(host, address=address) for address in self.addresses] or [host]
 
 
+def link_of(scope: Scope) -> tuple[str, str]:
+    """Return the interface and the shared network of a dhcpd subnet; "" for none."""
+    chain = scope.chain()
+    interface = next((each.interface for each in reversed(chain) if each.interface), "")
+    return interface, next((f"{each.name} {each.location}" for each in chain if isinstance(each, SharedNetwork)), "")
+
+
+def class_scopes(scope: Scope, classes: dict[ClassScope, Condition]) -> list[list[Rule]]:
+    """Return the rules of dhcpd's classes in the subnet of ``scope``, lowest precedence first."""
+    chain, found = scope.chain(), list[list[Rule]]()
+    # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
+    for each, condition in reversed(classes.items()):
+        repeated = scope.repeated if scope in each.chain() else ()
+        found.append(restrict([*repeated, *each.rules_outside(chain)], condition))
+        for selected, subclass in each.subclasses:
+            if subclass.rules:
+                found.append(restrict(subclass.rules, all_of(each.test or ALWAYS, selected)))
+    return found
+
+
 def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
     """Give an imported dhcpd subnet its pools and all rules that apply in it."""
     chain = scope.chain()
     subnet.scopes = [each.rules for each in chain]
-    subnet.interface = next((each.interface for each in reversed(chain) if each.interface), "")
-    subnet.shared_network = next(
-        (f"{each.name} {each.location}" for each in chain if isinstance(each, SharedNetwork)), ""
-    )
+    subnet.interface, subnet.shared_network = link_of(scope)
     subnet.switches = {key: value for each in chain for key, value in each.switches.items()}
     if subnet.shared_network:
         # Pools belong to the shared network, so dhcpd does not see that it has applied the subnet's scope already.
@@ -122,14 +139,7 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
         subnet.pools.append(
             Pool(pool.location, [ends for ends in pool.ranges if ends[0] in subnet.network], pool.condition())
         )
-    # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
-    for each, condition in reversed(classes.items()):
-        subnet.scopes.append(
-            restrict([*(scope.repeated if scope in each.chain() else ()), *each.rules_outside(chain)], condition)
-        )
-        for selected, subclass in each.subclasses:
-            if subclass.rules:
-                subnet.scopes.append(restrict(subclass.rules, all_of(each.test or ALWAYS, selected)))
+    subnet.scopes += class_scopes(scope, classes)
 
 
 def derive(parameters: Parameters) -> None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ..model import ImportFailed
 
 MAX_DEPTH = 100  # nested blocks
+IA_KEYWORDS = ("ia-na", "ia-ta", "ia-pd")  # the records of a DHCPv6 lease file
 _TOKEN = re.compile(r'\s+|\#[^\n]*|"((?:\\.|[^"\\])*)"|([{};,=()])|[^\s{};,=()"#]+|(.)', re.DOTALL)
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
 _LETTERS = {"t": "\t", "r": "\r", "n": "\n", "b": "\b"}
@@ -108,7 +109,7 @@ def parse(text: str, name: str) -> list[Statement]:
             current.words.append(word)
     if around:
         found = around[0]
-        if found[-1].words[:1] != ["lease"]:
+        if found[-1].keyword not in ("lease", *IA_KEYWORDS):
             raise ImportFailed(f"{name}:{found[-1].line}: the {{ of {found[-1].text(0)[:40]} is never closed")
         found.pop()
     elif current.words:

@@ -16,19 +16,29 @@ NO_EFFECT = frozenset((
     "dhcp-socket-type", "outbound-interface", "re-detect", "service-sockets-require-all",
     "service-sockets-max-retries", "service-sockets-retry-wait-time", "ddns-update-on-renew", "hostname-char-set",
     "hostname-char-replacement", "server-ip", "server-port", "sender-ip", "sender-port", "max-queue-size",
-    "ncr-protocol", "ncr-format", "ddns-generated-prefix", "generated-prefix",
+    "pd-allocator", "server-id", "data-directory", "ncr-protocol",
+    "ncr-format", "ddns-generated-prefix", "generated-prefix",
 ))  # fmt: skip
 
 # Values that match ddhcp's built-in behaviour.
 SAME_BEHAVIOUR = {
     "dhcp4o6-port": 0, "early-global-reservations-lookup": False, "ddns-use-conflict-resolution": True,
     "ddns-conflict-resolution-mode": "check-with-dhcid", "ddns-replace-client-name": "never",
-    "replace-client-name": "never",
+    "replace-client-name": "never", "allow-address-registration": False,
 }  # fmt: skip
 
 _HOSTS = "reservations in a database are not imported; add a [[reservation]] for each", Severity.SERVICE
 _SETTINGS = "settings in a database are not imported; import the reply to config-get instead", Severity.SERVICE
-_CAUSES = {"hosts-database": _HOSTS, "hosts-databases": _HOSTS, "config-control": _SETTINGS}
+_EXCLUDED = "ddhcp excludes no part of a delegated prefix (RFC 6603); give the link a prefix outside the pool"
+_CAUSES = {
+    "hosts-database": _HOSTS, "hosts-databases": _HOSTS, "config-control": _SETTINGS,
+    "excluded-prefix": (_EXCLUDED, Severity.SERVICE), "excluded-prefixes": (_EXCLUDED, Severity.SERVICE),
+    "interface-id": (
+        "ddhcp selects the subnet by the relay's link-address; add that to relays if it is outside the subnet",
+        Severity.SERVICE,
+    ),
+    "flex-id": ("ddhcp cannot identify a host by an expression; use duid, mac or circuit-id", Severity.SERVICE),
+}  # fmt: skip
 
 # Hook libraries that only manage or observe the server.
 MANAGEMENT_HOOKS = ("_cmds", "legal_log", "run_script", "perfmon", "lease_query", "mysql", "pgsql", "ping_check")

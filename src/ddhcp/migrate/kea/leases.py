@@ -6,10 +6,10 @@ import csv
 import re
 from collections.abc import Iterator
 from datetime import datetime
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Network
 from pathlib import Path
 
-from ..model import PROGRESS_LINES, ImportFailed, ImportModel, Lease
+from ..model import ADDRESS_BITS, NO_TEMPORARY, PROGRESS_LINES, ImportFailed, ImportModel, Lease, Lease6
 from ..options import parse_hex
 from ..report import Location, Severity
 from ..rules import INFINITE_S
@@ -22,7 +22,10 @@ _HEADER_WITHIN = 2000  # characters from the start of the file
 _ROUNDED = re.compile(r"[0-9][.,]?[0-9]*E\+[0-9]+", re.IGNORECASE)
 _GROUPED = re.compile(r"[0-9]{1,3}(?:[., ][0-9]{3})+")
 _NEEDED = ("address", "hwaddr", "client_id", "valid_lifetime", "expire")
+_NEEDED6 = ("address", "duid", "valid_lifetime", "expire", "lease_type", "iaid", "prefix_len")
+_IA_NA, _IA_TA, _IA_PD = ("0", "IA_NA"), ("1", "IA_TA"), ("2", "IA_PD")  # as a number, or by name in older dumps
 _DECLINED, _ENDED = "1", ("2", "3")  # expired-reclaimed, released
+_REGISTERED = "4"  # an address that the client has chosen itself (RFC 9686)
 _STATES = {"default": "0", "declined": "1", "expired-reclaimed": "2", "released": "3"}  # in dumps before Kea 2.1
 _ESCAPED = re.compile(r"&#x([0-9a-f]{2})", re.IGNORECASE)
 
@@ -45,10 +48,9 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
     if header is None:
         raise ImportFailed(f"{name} has no header row; is it Kea's kea-leases4.csv?")
     columns = [column.strip('" ').lower() for column in header[0].split(header[1])]
-    if "duid" in columns:
-        raise ImportFailed(f"{name} contains DHCPv6 leases; ddhcp serves IPv4 only")
-    if missing := set(_NEEDED) - set(columns):
-        raise ImportFailed(f"{name} has no column {', '.join(sorted(missing))}; is it Kea's kea-leases4.csv?")
+    version, needed, add = (6, _NEEDED6, _add6) if "duid" in columns else (4, _NEEDED, _add)
+    if missing := set(needed) - set(columns):
+        raise ImportFailed(f"{name} has no column {', '.join(sorted(missing))}; is it Kea's kea-leases{version}.csv?")
     for number, line in enumerate(text[header.end() :].split("\n"), text.count("\n", 0, header.end()) + 1):
         if number % PROGRESS_LINES == 0:
             model.progress(f"{name}: line {number}")
@@ -56,35 +58,69 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
             continue
         try:
             row = dict(zip(columns, map(str.strip, next(csv.reader([line], delimiter=header[1]))), strict=False))
-            if damaged := [key for key in _NEEDED if _ROUNDED.fullmatch(row[key])]:
+            if damaged := [key for key in needed if _ROUNDED.fullmatch(row[key])]:
                 cause = f"a spreadsheet has rounded {damaged[0]} to {row[damaged[0]]}"
                 raise ImportFailed(f"{name}:{number}: {cause}; use the file that Kea wrote")
-            lease = _lease(row, now)
+            add(row, Location(name, number), model, now)
         except (ValueError, KeyError, OverflowError, csv.Error):
             cause = "malformed lease, skipped; the row is truncated, or a spreadsheet has reformatted it"
             model.note(Location(name, number), line, cause, Severity.SERVICE)
-            continue
-        if row["valid_lifetime"] == "0":
-            model.leases.pop(lease.address, None)  # it was deleted
-        else:
-            model.leases[lease.address] = lease
 
 
-def _lease(row: dict[str, str], now: float) -> Lease:
-    hardware, client_id = (parse_hex(row[key]) if row[key] else b"" for key in ("hwaddr", "client_id"))
-    if hardware is None or client_id is None or len(hardware) > 16:
+def _add(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
+    hardware, client_id = _octets(row["hwaddr"]), _octets(row["client_id"])
+    if len(hardware) > 16:
         raise ValueError
-    state, expire = row.get("state") or "0", row["expire"] or ""
-    if _GROUPED.fullmatch(expire):
-        expire = re.sub(r"[., ]", "", expire)
-    state = _STATES.get(state, state)
+    address, is_declined = IPv4Address(row["address"]), _state(row) == _DECLINED
+    lease = Lease(address, 1, hardware, client_id, _end(row, now), _hostname(row), is_declined)
+    if row["valid_lifetime"] == "0":
+        model.leases.pop(address, None)  # it was deleted
+    else:
+        model.leases[address] = lease
+
+
+def _add6(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
+    kind, state, ends_at = row["lease_type"].upper(), _state(row), _end(row, now)
+    if kind not in (*_IA_NA, *_IA_TA, *_IA_PD):
+        raise ValueError
+    leased = IPv6Network((row["address"], int(row["prefix_len"]) if kind in _IA_PD else ADDRESS_BITS))
+    if row["valid_lifetime"] == "0" or state == _REGISTERED:
+        model.dhcp6.leases.pop(leased, None)
+    elif kind in _IA_TA:
+        model.note(location, leased[0], NO_TEMPORARY, Severity.SERVICE)
+    else:
+        duid, mac = _octets(row["duid"]), _octets(row.get("hwaddr", ""))
+        model.dhcp6.leases[leased] = Lease6(
+            location, leased, duid or b"\0", _number(row["iaid"]) & 0xFFFFFFFF, ends_at, _hostname(row),
+            mac if len(mac) == 6 else b"", is_declined=state == _DECLINED,
+        )  # fmt: skip
+
+
+def _octets(text: str) -> bytes:
+    data = parse_hex(text) if text else b""
+    if data is None:
+        raise ValueError
+    return data
+
+
+def _number(text: str) -> int:
+    return int(re.sub(r"[., ]", "", text) if _GROUPED.fullmatch(text) else text)
+
+
+def _state(row: dict[str, str]) -> str:
+    state = row.get("state") or "0"
+    return _STATES.get(state, state)
+
+
+def _end(row: dict[str, str], now: float) -> float | None:
+    expire = row["expire"]
     # Until Kea 2.1, kea-admin lease-dump wrote a timestamp, in local time unless it has an offset.
-    seconds = float(int(expire)) if expire.isdecimal() else datetime.fromisoformat(expire).timestamp()
-    ends_at = None if int(row["valid_lifetime"]) == INFINITE_S else seconds
-    if state in _ENDED:
-        ends_at = min(seconds, now)
-    hostname = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), row.get("hostname") or "")
-    return Lease(
-        IPv4Address(row["address"]), 1, hardware, client_id, ends_at, hostname.rstrip(".").partition(".")[0].encode(),
-        is_declined=state == _DECLINED,
-    )  # fmt: skip
+    is_number = expire.isdecimal() or _GROUPED.fullmatch(expire)
+    seconds = float(_number(expire)) if is_number else datetime.fromisoformat(expire).timestamp()
+    ends_at = None if _number(row["valid_lifetime"]) == INFINITE_S else seconds
+    return min(seconds, now) if _state(row) in _ENDED else ends_at
+
+
+def _hostname(row: dict[str, str]) -> bytes:
+    name = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), row.get("hostname") or "")
+    return name.rstrip(".").partition(".")[0].encode()

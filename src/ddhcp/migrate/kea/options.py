@@ -98,7 +98,7 @@ class Options:
         if not text or not is_csv or (definition is None and (not is_top or kind_of(code) in RAW)):
             data = octets(text) if text else b""
         else:
-            values = [each.strip().replace("\\,", ",") for each in _COMMA.split(text)]
+            values = split_values(text)
             data = _record(definition, values) if definition else _standard(code, values)
         rule = option_rule(code, data, "" if is_top else space)
         if definition and definition.encapsulates:
@@ -135,9 +135,19 @@ def derive(parameters: Parameters) -> None:
         if vendor := _ENTERPRISE.fullmatch(space):
             existing = parameters.get(VENDOR_IDENTIFYING, UNSET)
             parameters[VENDOR_IDENTIFYING] = add_vendor(existing, int(vendor[1]), encapsulate(parameters, space))
+    withhold(parameters)
+
+
+def withhold(parameters: Parameters) -> None:
+    """Apply Kea's never-send."""
     for key, flags in list(parameters.items()):
         if isinstance(key, Suboption) and key.space == SUPPRESSED and key.code in parameters:
             parameters[key.code] = combine(lambda data, never: None if never else data, parameters[key.code], flags)
+
+
+def split_values(text: str) -> list[str]:
+    """Split Kea's option data at its unescaped commas."""
+    return [each.strip().replace("\\,", ",") for each in _COMMA.split(text)]
 
 
 def _standard(code: int, values: list[str]) -> bytes:

@@ -131,4 +131,4 @@ def _object(node: Node, tokens: Iterator[_Token], depth: int) -> Node:
 
 
 def _unexpected(token: _Token) -> ImportFailed:
-    return ImportFailed(f"{token[1]}: unexpected {token[0][:40]!r}; check the file with kea-dhcp4 -t")
+    return ImportFailed(f"{token[1]}: unexpected {token[0][:40]!r}; check the file with kea-dhcp4 -t or kea-dhcp6 -t")

@@ -1,0 +1,226 @@
+"""Build IPv6 subnets and reservations from dnsmasq's ranges and hosts (dhcp6.c, rfc3315.c)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from fnmatch import fnmatchcase
+from ipaddress import IPv6Address, IPv6Network
+
+from ..conditions import ALWAYS, Atom, Test, any_of, negate
+from ..host_network import HostNetwork
+from ..ipv6.lifetimes import Lifetimes
+from ..ipv6.options import DNS_SERVERS, REFRESH_TIME, pack_spaces
+from ..model import Host, Host6, ImportModel, Pool6, Subnet6
+from ..options import LEASE_TIME
+from ..report import Location, Severity
+from ..rules import DENY, INFINITE_S, TIMES, UNSET, IncompleteAddresses, Parameters, Rule, combine
+from .options6 import Addresses
+from .ranges6 import DEFAULT_LEASE_S, LINK_BITS, Range6, radvd_lines
+from .subnets import MIN_LEASE_S, PROTOCOL_TAG, Service
+from .tags import Tagged, Tags, matches, select
+
+VALID = "valid-lifetime"
+_GLOBAL, _UNIQUE_LOCAL, _LINK_LOCAL = map(IPv6Address, ("::", "fd00::", "fe80::"))
+_MIN_REFRESH_S = 600  # RFC 8415 21.23
+_Ranges = dict[IPv6Network, list[Range6]]
+
+
+@dataclass
+class Service6:
+    """The DHCPv6 settings parsed from a dnsmasq configuration. ``advertises``: it has enable-ra."""
+
+    tags: Tags = field(default_factory=Tags)
+    ranges: list[Range6] = field(default_factory=list)
+    options: list[Tagged] = field(default_factory=list)
+    flags: list[Tagged] = field(default_factory=list)
+    advertises: bool = False
+
+
+class SubnetBuilder6:
+    """Adds the IPv6 subnets and hosts of a dnsmasq configuration to the import result."""
+
+    def __init__(self, service: Service6, shared: Service, model: ImportModel, host_network: HostNetwork) -> None:
+        self._service, self._has_dns, self._model, self._host_network = service, shared.has_dns, model, host_network
+        self._networks: _Ranges = {}
+        self._interfaces: dict[IPv6Network, str] = {}
+        self._imported: list[Range6] = []  # the ranges that ddhcp takes over
+
+    def build(self) -> list[Range6]:
+        """Group dnsmasq's ranges by network and evaluate the settings for each. Return those that ddhcp takes over."""
+        dhcp6, tags = self._model.dhcp6, self._service.tags
+        dhcp6.derive = _derive
+        dhcp6.class_names |= {condition: tag for tag, condition in reversed(list(tags.evaluate(()).items()))}
+        for each in self._service.ranges:
+            self._place(each)
+        for network, ranges in self._networks.items():
+            if serving := [each for each in ranges if each.serves_dhcp]:
+                dhcp6.subnets.append(self._subnet(network, serving))
+        links = Counter(each.link for each in dhcp6.subnets if each.pools)
+        for subnet in (each for each in dhcp6.subnets if each.pools and links[each.link] > 1):
+            cause = "a client now gets an address from only one of the prefixes on its link; offer the others by SLAAC"
+            self._model.note(subnet.location, subnet.network, cause, Severity.SERVICE)
+        self._advise_radvd()
+        return self._imported
+
+    def _place(self, given: Range6) -> None:
+        """Add a range to its network, or to that of each address which its constructor matches."""
+        note, found = self._model.note, self._constructed(given) if given.constructor else [(given, "")]
+        for each, interface in found:
+            network = IPv6Network((each.first, each.length), strict=False)
+            self._networks.setdefault(network, []).append(each)
+            self._interfaces[network] = interface or self._interfaces.get(network) or self._interface_of(network, each)
+        if given.has_slaac or self._service.advertises:
+            cause = (
+                "ddhcp sends no router advertisements; leave them to dnsmasq where it serves no DHCPv6, or run radvd"
+            )
+            note(given.location, given.text, cause, Severity.SERVICE if given.serves_dhcp else Severity.OPERATION)
+        if not given.serves_dhcp:
+            return
+        if not found:
+            cause = "not imported, as the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/64"
+            note(given.location, given.text, cause, Severity.SERVICE)
+            return
+        self._imported.append(given)
+        if given.constructor:
+            cause = "the prefix is now fixed as the interface has it today; edit the subnet if your provider changes it"
+            note(given.location, given.text, cause, Severity.SERVICE)
+        if given.is_deprecated:
+            cause = "a deprecated range is left out; its clients lose their address at the next renewal"
+            note(given.location, given.text, cause, Severity.SERVICE)
+        if "ra-names" in given.modes:
+            cause = "ddhcp has no names for SLAAC addresses, only for those that it leases"
+            note(given.location, "ra-names", cause, Severity.OPERATION)
+
+    def _constructed(self, template: Range6) -> list[tuple[Range6, str]]:
+        known = [(name, each) for name, each in self._host_network.addresses6 if not each.is_link_local]
+        excluded = self._model.dhcp6.excluded_interfaces
+        is_wild = "*" in template.constructor
+        listening = self._model.dhcp6.interfaces if is_wild else ["*"]
+        found = [
+            (name, each) for name, each in known
+            if name and fnmatchcase(name, template.constructor) and _matches(name, listening)
+            and not _matches(name, excluded)
+        ]  # fmt: skip
+        if not found and len({each.constructor for each in self._service.ranges} - {""}) == 1:
+            found = [("" if is_wild else template.constructor, each) for name, each in known if not name]
+        prefixes = {int(x.ip) >> LINK_BITS << LINK_BITS: name for name, x in found if x.network.prefixlen <= LINK_BITS}
+        return [
+            (replace(template, first=template.first + base, last=template.last and template.last + base), name)
+            for base, name in prefixes.items()
+        ]
+
+    def _interface_of(self, network: IPv6Network, given: Range6) -> str:
+        set_tags, listed = self._service.tags.evaluate([(PROTOCOL_TAG, ALWAYS)]), self._model.dhcp6.interfaces
+        required = [tag for tag in given.requires if tag not in set_tags and tag[:1] != "!"]
+        here, only = self._host_network.interface_in(network), listed if len(listed) == 1 else []
+        return here or next((name for name in (*required, *only) if "*" not in name), "")
+
+    def _subnet(self, network: IPv6Network, ranges: list[Range6]) -> Subnet6:
+        service, interface = self._service, self._interfaces[network]
+        subnet = Subnet6(ranges[0].location, network, rapid_commit=True)
+        if any(each.constructor for each in ranges):
+            subnet.interface = subnet.shared_network = interface
+        else:
+            subnet.shared_network = self._host_network.interface_in(network)
+        local = [(interface, ALWAYS), (PROTOCOL_TAG, ALWAYS)]
+        early, dynamic = service.tags.evaluate(local), [each for each in reversed(ranges) if each.is_dynamic]
+        for each in dynamic:
+            pool = Pool6(each.location, each.first, each.last or each.first, condition=matches(each.requires, early))
+            subnet.pools.append(pool)
+        in_pool = [Atom(Test.POOL, at) for at in range(len(dynamic))]
+        fallback = next((each for each in reversed(ranges) if not each.is_dynamic), ranges[-1])
+        used = [(fallback, negate(any_of(in_pool))), *zip(dynamic, in_pool, strict=True)]
+        late = service.tags.evaluate([*local, *((tag, pool) for each, pool in used for tag in each.sets)])
+        options = [self._with_addresses(each, network) for each in self._settings(subnet.location, ranges)]
+        subnet.scopes = [
+            [Rule(VALID, each.lease_s, pool) for each, pool in used],
+            select(options, late),
+            select([each for each in options if each.tags], late, early),  # these beat the tags of a range
+            select(service.flags, early),
+        ]
+        set_tags = {*late, *self._interfaces.values(), *(tag for each in service.ranges for tag in each.sets)}
+        for setting in service.options:
+            for tag in sorted({tag.lstrip("!") for tag in setting.tags} - set_tags):
+                cause = "nothing sets this tag in DHCPv6; if it names an interface, import on the old server"
+                self._model.note(setting.location, f"tag:{tag}", cause)
+        return subnet
+
+    def _settings(self, location: Location, ranges: list[Range6]) -> list[Tagged]:
+        """Return the configured options, after dnsmasq's defaults."""
+        refresh_s = max(_MIN_REFRESH_S, min(each.lease_s for each in ranges))
+        defaults = [Rule(DNS_SERVERS, Addresses((_GLOBAL,)))] if self._has_dns else []
+        defaults += [Rule(REFRESH_TIME, refresh_s.to_bytes(4, "big"))] if refresh_s != DEFAULT_LEASE_S else []
+        return [Tagged(location, [], defaults), *self._service.options]
+
+    def _with_addresses(self, setting: Tagged, network: IPv6Network) -> Tagged:
+        def encode(rule: Rule) -> Rule:
+            if not isinstance(rule.value, Addresses):
+                return rule
+            code = rule.key if isinstance(rule.key, int) else 0
+            data = rule.value.encode(code, lambda address: self._own(address, network))
+            is_incomplete = _GLOBAL in rule.value and not self._own(_GLOBAL, network)
+            return replace(rule, value=IncompleteAddresses(data) if is_incomplete else data or None)
+
+        return replace(setting, rules=list(map(encode, setting.rules)))
+
+    def _own(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
+        """Return what an address in an option stands for."""
+        known, interface = self._host_network.addresses6, self._interfaces[network]
+        on_link = [each.ip for name, each in known if name == interface or each.ip in network]
+        if address == _GLOBAL:
+            return [each for each in on_link if each in network][:1]
+        if address == _UNIQUE_LOCAL:
+            return [each for each in on_link if each.packed[0] == _UNIQUE_LOCAL.packed[0]][:1]
+        return [each for each in on_link if each.is_link_local][:1] if address == _LINK_LOCAL else [address]
+
+    def _advise_radvd(self) -> None:
+        links: dict[str, _Ranges] = {}
+        for network, ranges in self._networks.items():
+            if self._service.advertises or any(each.has_slaac for each in ranges):
+                links.setdefault(self._interfaces[network] or f"IFACE{len(links) + 1}", {})[network] = ranges
+        lines = [line for name, networks in links.items() for line in radvd_lines(name, networks, self._dns(networks))]
+        if lines and self._imported:
+            step = (
+                "dnsmasq stops its router advertisements for the ranges that you remove, and IPv6 clients then lose "
+                "their default route. Install radvd first, with this in /etc/radvd.conf:"
+            )
+            self._model.dhcp6.next_steps[step] = lines
+
+    def _dns(self, networks: _Ranges) -> list[IPv6Address]:
+        """Return the DNS servers that clients without tags get on a link."""
+        network, ranges = next(iter(networks.items()))
+        assigned = self._service.tags.evaluate((x, ALWAYS) for x in (self._interfaces[network], *ranges[0].sets))
+        rules = select(self._settings(ranges[0].location, ranges), assigned)
+        values = [rule.value for rule in rules if rule.key == DNS_SERVERS and rule.condition == ALWAYS]
+        given = values[-1] if values and isinstance(values[-1], Addresses) else ()
+        return list(dict.fromkeys(address for each in given for address in self._own(each, network)))
+
+
+def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> Host6:
+    """Return the DHCPv6 side of a dhcp-host. An address such as [::5] applies in every /64."""
+    bases = [each.network[0] for each in subnets if each.network.prefixlen == LINK_BITS]
+    complete = [
+        address
+        for each in reversed(addresses)  # dnsmasq tries the last one first
+        for address in ([each] if int(each) >> LINK_BITS or not bases else [base + int(each) for base in bases])
+    ]
+    rules = [replace(x, key=VALID) if x.key == LEASE_TIME else x for x in host.scopes[0] if x.key in (LEASE_TIME, DENY)]
+    return Host6(
+        host.location, list(host.macs), duids=list(host.client_ids), called=list(host.called), hostname=host.hostname,
+        scopes=[rules], tags=set(host.tags), declaration=host.declaration, addresses=complete,
+    )  # fmt: skip
+
+
+def _matches(name: str, patterns: list[str]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def _derive(parameters: Parameters) -> None:
+    pack_spaces(parameters, {})
+    parameters[TIMES] = combine(_times, parameters.pop(VALID, UNSET))
+
+
+def _times(lease_s: int | None) -> Lifetimes:
+    valid_s = min(max(MIN_LEASE_S, lease_s or DEFAULT_LEASE_S), INFINITE_S)
+    return Lifetimes(valid_s, valid_s)

@@ -1,0 +1,74 @@
+"""Assign imported DHCPv6 options and lifetimes to ddhcp's inheritance levels."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import partial
+
+from ...core.policy import OWN_OPTIONS6
+from ..conditions import ALWAYS, Condition
+from ..model import ADDRESS_BITS, Host, Host6, Subnet6
+from ..option_inheritance import Levels, Profile
+from ..report import Severity
+from ..rule_evaluation import across_pools, applying, sent
+from ..rules import DNS_DOMAIN, TIMES, UNSET, IncompleteAddresses, Key, Parameters, Suboption
+from .options import DNS_SERVERS, DOMAIN_SEARCH, VENDOR_OPTIONS, enterprise_of
+
+
+class Levels6(Levels[Subnet6]):
+    """The inheritance levels of DHCPv6."""
+
+    def _evaluate(self, subnet: Subnet6, host: Host | None) -> Parameters:
+        def in_pool(pool: int | None) -> Parameters:
+            parameters = applying(subnet.scopes, host, pool)
+            self._check_vendors(parameters, subnet)
+            self._model.dhcp6.derive(parameters)
+            if not self._model.ddns.enabled_at:
+                parameters.pop(DNS_DOMAIN, None)
+            return sent(parameters, host, OWN_OPTIONS6)
+
+        if isinstance(host, Host6) and (host.addresses or host.prefixes):
+            return in_pool(_pool_of(host, subnet))
+        # ddhcp tries the ranges of classes before those of the subnet.
+        order = sorted(enumerate(subnet.pools), key=lambda x: (x[1].length != ADDRESS_BITS, x[1].condition == ALWAYS))
+        pools: list[tuple[int, Condition]] = [(at, pool.condition) for at, pool in order if pool.spans]
+        return across_pools(pools, host, in_pool, partial(self._note_pool, subnet))
+
+    def _note_pool(self, subnet: Subnet6, at: int, cause: str) -> None:
+        self._model.note(subnet.pools[at].location, subnet.pools[at], cause)
+
+    def _check_vendors(self, parameters: Parameters, subnet: Subnet6) -> None:
+        spaces = {key.space for key, each in parameters.items() if isinstance(key, Suboption) and each != UNSET}
+        if sum(enterprise_of(space) is not None for space in spaces) > 1:
+            cause = f"ddhcp sends the options of one vendor (option {VENDOR_OPTIONS}); give each a class with options6"
+            self._model.note(subnet.location, subnet.network, cause)
+
+    def _check(self, parameters: Parameters, subnet: Subnet6) -> None:
+        if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
+            cause = "dnsmasq named itself in an option, and its IPv6 address is unknown; pass --address ADDRESS/LENGTH"
+            self._model.note(subnet.location, subnet.network, cause)
+        domains = parameters.get(DNS_DOMAIN, UNSET)
+        if self._model.ddns.enabled_at and not all(value and value == domains[0][1] for _, value in domains):
+            cause = "ddhcp registers the names of all DHCPv6 clients here, under the subnet's option domain-name"
+            self._model.note(subnet.location, subnet.network, cause, Severity.OPERATION)
+        if DNS_DOMAIN in parameters:
+            parameters[DNS_DOMAIN] = domains[:1]
+
+    def _with_defaults(self, profile: Profile, subnet: Subnet6) -> Profile:
+        return {DNS_SERVERS: None, DOMAIN_SEARCH: None} | profile  # else ddhcp would supply defaults
+
+    def _reserved(self, host: Host) -> object:
+        return next(iter([*host.addresses, *host.prefixes]), None) if isinstance(host, Host6) else None
+
+    def _place(self, host: Host, subnets: list[Subnet6]) -> Hashable:
+        return (
+            tuple(_pool_of(host, each) for each in subnets) if isinstance(host, Host6) and self._reserved(host) else ""
+        )
+
+    def _local_keys(self) -> set[Key]:
+        return {TIMES, DNS_DOMAIN}  # at the global level, these would apply to DHCPv4 too
+
+
+def _pool_of(host: Host6, subnet: Subnet6) -> int | None:
+    reserved = host.addresses[0] if host.addresses else host.prefixes[0][0]
+    return next((at for at, pool in enumerate(subnet.pools) if pool.first <= reserved <= pool.last), None)

@@ -1,0 +1,73 @@
+"""Convert imported DHCPv6 leases to records of the lease table, and report those that clients will not keep."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from ...core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
+from ...core.ipv6.prefix import Prefix
+from ...core.ipv6.slot_plan import SlotPlan
+from ...core.records import StoredLease
+from ...dhcp6.constants import OPT_IA_NA, OPT_IA_PD
+from ..model import ADDRESS_BITS, ImportModel, Lease6
+from ..report import Location, Severity
+
+_OUTSIDE = (
+    "the lease is outside the addresses and prefixes that ddhcp uses, so its client gets another at its next renewal; "
+    "to keep it, add a reservation or a range, and import the leases again"
+)
+_OVERLAPS = (
+    "the prefix has another length than its pool now, and ddhcp may delegate its addresses to a second client; "
+    "reserve it or let it expire, and import the leases again"
+)
+_SECOND = "ddhcp keeps one address or prefix in an IA; the client loses the others at its next renewal"
+
+
+def identity_of(lease: Lease6) -> bytes:
+    """Return the key of a lease's binding."""
+    return ia_identity(OPT_IA_NA if lease.leased.prefixlen == ADDRESS_BITS else OPT_IA_PD, lease.iaid, lease.duid)
+
+
+def slot_for(lease: Lease6, slots: SlotPlan | None) -> int | None:
+    """Return a lease's place in the lease table, if the configuration provides for it."""
+    return slots.slot_of(int(lease.leased.network_address), lease.leased.prefixlen) if slots is not None else None
+
+
+def record(lease: Lease6, slot: int, state: str, expires_at: float) -> StoredLease:
+    """Return the record of a lease. Where its client is remains unknown until it renews."""
+    identity, leased = identity_of(lease), leased_field(int(lease.leased.network_address), lease.leased.prefixlen)
+    fields = leased + client_fields(lease.mac, 0, False, b"", b"")
+    return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, relay_info=fields)
+
+
+def _is_in_pool(lease: Lease6, slots: SlotPlan) -> bool:
+    leased = Prefix(int(lease.leased.network_address), lease.leased.prefixlen)
+    pools = (pool for subnet in slots.subnets for pool in subnet.prefix_pools) if leased.length != ADDRESS_BITS else ()
+    return any(pool.length != leased.length and pool.prefix.overlaps(leased) for pool in pools)
+
+
+def note_new_server(model: ImportModel) -> None:
+    """Report that DHCPv6 clients meet another server."""
+    cause = "the server's DUID changes: DHCPv6 clients get no answer to Renew, and keep their leases by Rebind at T2"
+    model.note(Location(""), "", cause, Severity.OPERATION)
+
+
+def report(model: ImportModel, slots: SlotPlan | None, now: float) -> None:
+    """Report the running leases that their clients will lose. ``now`` is wall-clock time."""
+    leases = [x for x in model.dhcp6.leases.values() if not x.is_declined and (x.ends_at is None or x.ends_at > now)]
+    if slots is None:
+        if leases:
+            cause = "DHCPv6 leases are skipped, as the configuration has no IPv6 subnet; import that first"
+            model.note(Location(leases[0].location.file), "", cause, Severity.OPERATION)
+        return
+    counts = Counter[bytes]()
+    for lease in leases:
+        text = lease.leased.network_address if lease.leased.prefixlen == ADDRESS_BITS else lease.leased
+        if slot_for(lease, slots) is None:
+            model.note(lease.location, text, _OVERLAPS if _is_in_pool(lease, slots) else _OUTSIDE, Severity.SERVICE)
+            continue
+        counts[identity_of(lease)] += 1
+        if counts[identity_of(lease)] > 1:
+            model.note(lease.location, text, _SECOND, Severity.SERVICE)
+    if counts:
+        note_new_server(model)

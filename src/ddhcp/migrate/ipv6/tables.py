@@ -1,0 +1,114 @@
+"""Build the TOML tables of the imported IPv6 subnets, and of their classes and reservations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv6Address, IPv6Network
+
+from ...settings.names import check_domain
+from ...settings.value_types import BadValue
+from ..classes import Classes
+from ..client_interfaces import ClientInterfaces6
+from ..conditions import ALWAYS, KNOWN, NEVER, Condition
+from ..model import ADDRESS_BITS, Host, Host6, ImportModel, Subnet6
+from ..report import Severity
+from ..rules import DNS_DOMAIN, TIMES
+from ..tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table
+from ..toml_values import Table
+from .inheritance import Levels6
+from .toml_values import profile_table
+from .validation import cover
+
+_LONGEST_AS_PREFIX = 112  # smaller ranges read better as FIRST-LAST
+_IDENTIFIERS = {"mac", "duid", "called", "circuit-id", "remote-id"}
+
+
+class Builder6:
+    """Builds the DHCPv6 part of the generated configuration, beside the DHCPv4 part ``four``. Raises ValueError."""
+
+    def __init__(
+        self, model: ImportModel, subnets: list[Subnet6], hosts: dict[Host6, list[Subnet6]], links: ClientInterfaces6,
+        four: Tables,
+    ) -> None:  # fmt: skip
+        self._model, self._subnets, self._hosts, self._links = model, subnets, hosts, links
+        self._is_dual_stack, self._inherited = bool(four.subnets), four.global_times
+        self._levels = levels = Levels6(model, subnets, dict(hosts.items()))
+        tags, taken = {tag for host in hosts for tag in host.tags}, [each["name"] for each in four.classes]
+        self._classes = Classes(model.dhcp6.class_names, KNOWN, tags, taken)
+        profiles = (*levels.subnets.values(), *(each.profile for each in levels.classes))
+        self._all_times = {*self._inherited, *(each[TIMES] for each in profiles if TIMES in each)}
+
+    def build(self) -> Tables:
+        """Return the tables."""
+        classes = self._classes
+        for layer in self._levels.classes:
+            settings = profile_table(layer.profile, self._all_times)
+            if settings and (condition := classes.simplify(layer.condition)) != NEVER:
+                is_for_both = self._is_dual_stack and settings.keys() & FOR_BOTH_FAMILIES
+                if is_for_both or len(layer.subnets) < len(self._subnets):
+                    settings = {"subnets": _networks(layer.subnets)} | settings
+                classes.add(condition).update(settings)
+        subnets = [table for subnet in self._subnets for table in self._subnet(subnet)]
+        hosts: dict[Host, Table] = {host: self._reservation(host, each) for host, each in self._hosts.items()}
+        places: dict[Host, list[str]] = {host: _networks(each) for host, each in self._hosts.items()}
+        global_settings = profile_table(self._levels.global_settings, ())
+        return Tables(global_settings, subnets, classes.tables, hosts, places, classes.tests_known)
+
+    def _subnet(self, subnet: Subnet6) -> Iterator[Table]:
+        """Yield a table for each part of a subnet. The first has the prefix pools."""
+        profile = self._levels.subnets[subnet]
+        settings = {key.removesuffix("6"): value for key, value in profile_table(profile, self._inherited).items()}
+        if domain := self._domain(subnet, profile.get(DNS_DOMAIN)):
+            settings.setdefault("options", {})["domain-name"] = domain
+        pools = [(x, test) for x in subnet.pools if x.spans and (test := self._classes.simplify(x.condition)) != NEVER]
+        prefix_pools = [
+            {"prefix": str(cover(*span)), "length": pool.length} | self._only(condition)
+            for pool, condition in pools if pool.length != ADDRESS_BITS for span in pool.spans
+        ]  # fmt: skip
+        for part in subnet.parts:
+            ranges: dict[Condition, list[str]] = {}
+            for pool, condition in pools:
+                if pool.length == ADDRESS_BITS and (spans := [_range(*x) for x in pool.spans if x[0] in part]):
+                    ranges.setdefault(condition, []).extend(spans)
+            table: Table = {"network": str(part)} | self._classes.assign_ranges(ranges)
+            if prefix_pools and part == subnet.parts[0]:
+                table["prefix-pools"] = prefix_pools
+            yield table | self._links.subnet_settings(subnet, part) | settings
+
+    def _only(self, condition: Condition) -> Table:
+        return {} if condition == ALWAYS else {"only": [self._classes.name_of(condition)]}
+
+    def _domain(self, subnet: Subnet6, name: bytes | None) -> str:
+        text = (name or b"").decode(errors="replace").rstrip(".")
+        try:
+            check_domain(text)
+        except BadValue:
+            if text:
+                self._model.note(subnet.location, text, "not a valid domain name", Severity.OPERATION)
+            return ""
+        return text
+
+    def _reservation(self, host: Host6, subnets: list[Subnet6]) -> Table:
+        table = identifier_table(host)
+        table |= {key: str(each[0]) for key, each in (("address", host.addresses), ("prefix", host.prefixes)) if each}
+        if table.keys() & _IDENTIFIERS == {"mac"} and not all(map(self._links.is_attached, subnets)):
+            cause = (
+                "behind a relay, ddhcp knows a MAC address only from option 79; if yours lacks it, add the host's duid"
+            )
+            self._model.note(host.location, host.macs[0].hex(":"), cause, Severity.SERVICE)
+        settings = host_settings(host, self._classes.tags, self._model)
+        settings |= profile_table(self._levels.hosts[host], self._all_times)
+        matters = settings or self._classes.tables or self._classes.tests_known or not host.addresses
+        if matters and len(subnets) < len(self._subnets):
+            table["subnets"] = _networks(subnets)
+        return table | settings
+
+
+def _networks(subnets: list[Subnet6]) -> list[str]:
+    return [str(part) for each in subnets for part in each.parts]
+
+
+def _range(first: IPv6Address, last: IPv6Address) -> str:
+    network: IPv6Network = cover(first, last)
+    is_whole = (network[0], network[-1]) == (first, last) and network.prefixlen <= _LONGEST_AS_PREFIX
+    return str(network) if is_whole else f"{first}-{last}"

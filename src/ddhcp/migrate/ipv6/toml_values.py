@@ -1,0 +1,61 @@
+"""Convert imported DHCPv6 settings to their most readable form in ``ddhcp.toml``."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from ...dhcp6.options import OPTIONS, Kind, encode_option, kind_of, option_text
+from ..rules import DENY, TIMES, AlwaysSend, Key, LeaseTimes
+from ..toml_values import Table, duration
+from .lifetimes import PREFERRED, Lifetimes
+
+_LISTS = (Kind.ADDRESSES, Kind.DOMAINS, Kind.TIME_SERVERS)
+_NUMBERS = (Kind.U8, Kind.U32, Kind.MAX_RT)
+
+
+def profile_table(profile: Mapping[Key, Any], inherited: Collection[Lifetimes | LeaseTimes]) -> Table:
+    """Convert DHCPv6 options and lifetimes to a TOML table. ``inherited``: the times that the table may inherit."""
+    table = _times(profile[TIMES], inherited) if TIMES in profile else {}
+    if profile.get(DENY):
+        table[DENY] = True
+    if forced := sorted(key.code for key, value in profile.items() if isinstance(key, AlwaysSend) and value):
+        table["force-options6"] = [OPTIONS[code].name if code in OPTIONS else code for code in forced]
+    if codes := sorted(key for key in profile if isinstance(key, int)):
+        table["options6"] = {option_key(code): option_value(code, profile[code] or b"") for code in codes}
+    return table
+
+
+def _times(times: Lifetimes, inherited: Collection[Lifetimes | LeaseTimes]) -> Table:
+    """Convert lifetimes, T1 and T2 to TOML, omitting those that ddhcp derives correctly."""
+    valid_s, preferred_s, renew_s, rebind_s = times
+    table = {"lease-time": valid_s}
+    if any(isinstance(each, Lifetimes) and each.preferred_s != each.valid_s for each in (times, *inherited)):
+        table[PREFERRED] = preferred_s
+    if any(map(_has_timers, (times, *inherited))):
+        rebind_s = rebind_s or min(valid_s - 1, max(preferred_s * 4 // 5, (renew_s or 0) + 1))
+        renew_s = renew_s or min(preferred_s // 2, rebind_s - 1)
+        table |= {"renewal-time": renew_s, "rebinding-time": rebind_s} if 0 < renew_s < rebind_s else {}
+    return {key: duration(seconds) for key, seconds in table.items()}
+
+
+def _has_timers(times: Lifetimes | LeaseTimes) -> bool:
+    return bool(times.renew_s or times.rebind_s)
+
+
+def option_key(code: int) -> str:
+    """Return a DHCPv6 option's name, or its code if it has none."""
+    return OPTIONS[code].name if code in OPTIONS else str(code)
+
+
+def option_value(code: int, data: bytes) -> object:
+    """Convert option bytes to a TOML value: typed if that is lossless, otherwise text or ``hex:``."""
+    if not data:
+        return ""
+    text, kind = option_text(code, data), kind_of(code)
+    with contextlib.suppress(ValueError):
+        value = text.split(", ") if kind in _LISTS else int(text) if kind in _NUMBERS else text
+        if not text.startswith("hex:") and encode_option(code, value) == data:
+            return value
+    return text

@@ -1,0 +1,273 @@
+"""Validate imported IPv6 subnets, pools and reservations. Drop and report those that ddhcp cannot serve."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses, summarize_address_range
+
+from ...core.ipv6.slot_plan import MAX_PREFIXES, MAX_RANGE
+from ...core.ipv6.slots import slot_of
+from ...settings.addresses6 import NETWORK6
+from ...settings.dhcp import MAX_LIST, MAX_RESERVATIONS, MAX_SUBNETS
+from ...settings.value_types import BadValue
+from ..conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
+from ..model import ADDRESS_BITS, Host6, ImportModel, Pool6, Subnet6
+from ..report import Severity
+from ..validation import IDENTIFIERS, validate_identifiers, without
+
+_LINK_BITS = 64
+_SMALLEST_PART = 120  # the longest prefix length of a part of a subnet
+
+
+class Networks:
+    """Disjoint IPv6 networks, with a lookup by address."""
+
+    def __init__(self, networks: Iterable[IPv6Network] = ()) -> None:
+        self._networks = sorted(networks)
+        self._firsts = [each[0] for each in self._networks]
+
+    def overlapping(self, first: IPv6Address, last: IPv6Address) -> IPv6Network | None:
+        """Return a network that has one of these addresses."""
+        at = bisect_right(self._firsts, last) - 1
+        return self._networks[at] if at >= 0 and self._networks[at][-1] >= first else None
+
+    def add(self, network: IPv6Network) -> None:
+        """Add a network that overlaps no other."""
+        at = bisect_right(self._firsts, network[0])
+        self._networks.insert(at, network)
+        self._firsts.insert(at, network[0])
+
+
+def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None) -> list[Subnet6]:
+    """Return the IPv6 subnets that ddhcp can serve, in file order, with their usable pools and their parts."""
+    chosen, taken = list[Subnet6](), Networks()
+    for subnet in sorted(model.dhcp6.subnets, key=lambda each: (not each.pools, -each.network.prefixlen)):
+        network = subnet.network
+        if within is not None and not (isinstance(within, IPv6Network) and network.subnet_of(within)):
+            continue
+        if not _is_leasable(network):
+            model.note(subnet.location, network, "not served; not a prefix for unicast addresses", Severity.SERVICE)
+        elif other := taken.overlapping(network[0], network[-1]):
+            model.note(subnet.location, network, f"not served; it overlaps {other}", Severity.SERVICE)
+        elif len(chosen) + len(model.subnets) >= MAX_SUBNETS:
+            model.note(subnet.location, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
+        else:
+            chosen.append(subnet)
+            taken.add(network)
+    subnets = list(filter(set(chosen).__contains__, model.dhcp6.subnets))
+    for subnet in subnets:
+        _check_pools(subnet, model)
+    _divide(subnets, model)
+    _check_prefix_pools(subnets, model)
+    return subnets
+
+
+def _is_leasable(network: IPv6Network) -> bool:
+    try:
+        NETWORK6.read(str(network))
+    except BadValue:
+        return False
+    return True
+
+
+def cover(first: IPv6Address, last: IPv6Address, longest: int = ADDRESS_BITS) -> IPv6Network:
+    """Return the smallest network that contains two addresses, with a prefix length of at most ``longest``."""
+    return IPv6Network((first, min(longest, ADDRESS_BITS - (int(first) ^ int(last)).bit_length())), strict=False)
+
+
+def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
+    taken: list[tuple[IPv6Address, IPv6Address]] = []
+    for pool in subnet.pools:
+        condition, given = all_of(subnet.guard, pool.condition), (pool.first, pool.last)
+        pool.condition = any_of(assume(condition, UNSUPPORTED, holds) for holds in (True, False))
+        cause = ""
+        if pool.condition == NEVER:
+            cause = "the range is left out, as no DHCP client may use it"
+        elif pool.length != ADDRESS_BITS:
+            pool.spans = [given]
+        elif not subnet.network[0] <= pool.first <= pool.last <= subnet.network[-1] or pool.last == subnet.network[0]:
+            cause = "the range is not inside its subnet"
+        elif len(taken) >= MAX_LIST:
+            cause = f"the limit is {MAX_LIST} ranges in a subnet"
+        else:
+            pool.spans = [_used_part(pool, *span, model) for span in without(given, taken)]
+            taken += pool.spans
+        if pool.spans and UNSUPPORTED in atoms(condition):
+            cause = "the range is now open to more clients, as ddhcp cannot evaluate its class"
+        if cause:
+            model.note(pool.location, pool, cause, Severity.SERVICE)
+
+
+def _used_part(
+    pool: Pool6, first: IPv6Address, last: IPv6Address, model: ImportModel
+) -> tuple[IPv6Address, IPv6Address]:
+    if int(last) - int(first) < MAX_RANGE:
+        return first, last
+    if pool.is_sequential:  # given a whole /64, ddhcp would use scattered addresses, and no client would keep its own
+        cause = f"the range is cut to its first {MAX_RANGE:,} addresses, which the old server has used first"
+        model.note(pool.location, pool, cause, Severity.OPERATION)
+        return first, first + (MAX_RANGE - 1)
+    cause = (
+        f"ddhcp uses {MAX_RANGE:,} addresses of so large a range, so most clients get a new address at their next "
+        "renewal; reserve the addresses that must stay"
+    )
+    model.note(pool.location, pool, cause, Severity.SERVICE)
+    return first, last
+
+
+def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
+    """Reduce a subnet that contains delegated prefixes to its parts with addresses, as ddhcp keeps the two apart."""
+    index, hosts = Networks(each.network for each in subnets), model.dhcp6.hosts
+    delegated = [cover(*span) for each in subnets for x in each.pools if x.length != ADDRESS_BITS for span in x.spans]
+    inside: dict[IPv6Network | None, list[IPv6Network]] = {}
+    for prefix in (*delegated, *(prefix for host in hosts for prefix in host.prefixes)):
+        if (around := index.overlapping(prefix[0], prefix[-1])) and prefix.subnet_of(around):
+            inside.setdefault(around, []).append(prefix)
+    reserved: dict[IPv6Network | None, list[tuple[IPv6Address, IPv6Address]]] = {}
+    for address in (address for host in hosts for address in host.addresses):
+        reserved.setdefault(index.overlapping(address, address), []).append((address, address))
+    for subnet in subnets:
+        network = subnet.network
+        if network not in inside:
+            subnet.parts = [network]
+            continue
+        prefixes = Networks(collapse_addresses(inside[network]))
+        spans = [span for pool in subnet.pools if pool.length == ADDRESS_BITS for span in pool.spans]
+        spans = [*spans, *reserved.get(network, ())] or [(network[0], network[0])]
+        subnet.parts = list(collapse_addresses(_part(span, network, prefixes) for span in spans))
+        cause = "the subnet contains delegated prefixes, so it is reduced to its parts with addresses"
+        model.note(subnet.location, network, cause, Severity.OPERATION)
+
+
+def _part(span: tuple[IPv6Address, IPv6Address], network: IPv6Network, prefixes: Networks) -> IPv6Network:
+    link = cover(*span, max(_LINK_BITS, network.prefixlen))
+    if prefixes.overlapping(link[0], link[-1]) is None:
+        return link
+    part = cover(*span, max(_SMALLEST_PART, network.prefixlen))
+    return part.supernet() if span[1] == part[0] and part != network else part  # never end at the anycast address
+
+
+def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
+    links = Networks(part for subnet in subnets for part in subnet.parts)
+    taken = Networks()
+    for subnet in subnets:
+        count = 0
+        for pool in [each for each in subnet.pools if each.length != ADDRESS_BITS and each.spans]:
+            try:
+                networks = list(_delegable(pool, links, taken))
+                if count + len(networks) > MAX_LIST:
+                    raise ValueError(f"the limit is {MAX_LIST} prefix pools in a subnet")
+            except ValueError as error:
+                model.note(pool.location, pool, f"the prefix pool is left out; {error}", Severity.SERVICE)
+                networks = []
+            count, pool.spans = count + len(networks), [(each[0], each[-1]) for each in networks]
+            for each in networks:
+                taken.add(each)
+            if any(1 << pool.length - each.prefixlen > MAX_PREFIXES for each in networks):
+                cause = f"ddhcp uses the first {MAX_PREFIXES:,} prefixes of a pool; reserve others that must stay"
+                model.note(pool.location, pool, cause, Severity.SERVICE)
+            if networks and links.overlapping(pool.first, pool.last):
+                model.note(pool.location, pool, "prefixes that overlap a subnet are not delegated", Severity.SERVICE)
+
+
+def _delegable(pool: Pool6, links: Networks, taken: Networks) -> Iterator[IPv6Network]:
+    """Yield the prefixes that make up a pool. Raises ValueError."""
+    if pool.first > pool.last or not 0 < pool.length < ADDRESS_BITS:
+        raise ValueError("its bounds or its length are invalid")
+    if other := taken.overlapping(pool.first, pool.last):
+        raise ValueError(f"it overlaps the pool {other}")
+    for network in summarize_address_range(pool.first, pool.last):
+        link = links.overlapping(network[0], network[-1])
+        if network.prefixlen > pool.length or not _is_leasable(network):
+            raise ValueError("it does not consist of unicast prefixes of the delegated length")
+        if link is None or not network.subnet_of(link):
+            yield network
+        elif (network[0], network[-1]) == (pool.first, pool.last):
+            raise ValueError(f"it lies among the addresses of {link}; choose prefixes outside all subnets")
+
+
+def select_hosts(model: ImportModel, subnets: list[Subnet6], *, is_partial: bool) -> dict[Host6, list[Subnet6]]:
+    """Return the valid reservations, each with at most one address and prefix, and the subnets in which it applies.
+
+    ``is_partial``: the operator has chosen some of the subnets.
+    """
+    selection, hosts = _Hosts(model, subnets, is_partial=is_partial), model.dhcp6.hosts
+    for host in (reversed(hosts) if model.last_host_wins else hosts) if subnets else ():
+        selection.add(host)
+    return dict(reversed(selection.found.items())) if model.last_host_wins else selection.found
+
+
+class _Hosts:
+    def __init__(self, model: ImportModel, subnets: list[Subnet6], *, is_partial: bool) -> None:
+        self._model, self._subnets, self._is_partial = model, subnets, is_partial
+        self._homes = {part: subnet for subnet in subnets for part in subnet.parts}
+        self._links, self._prefixes = Networks(self._homes), Networks()
+        self._served = set(subnets)
+        self._claimed = set[tuple[str, object, str]]()
+        self._owners: dict[IPv6Address, Host6] = {}
+        self._slots = set[int]()
+        self.found: dict[Host6, list[Subnet6]] = {}
+
+    def add(self, given: Host6) -> None:
+        """Add a reservation for each link on which a host has an address, or else one without an address."""
+        applies = self._subnets if given.subnets6 is None else [x for x in given.subnets6 if x in self._served]
+        by_link: dict[str, tuple[IPv6Address, Subnet6]] = {}
+        for address in given.addresses if applies else ():
+            part = self._links.overlapping(address, address)
+            if part is None or address == part[0]:
+                if not self._is_partial:
+                    self._note(given, address, "the reserved address is in no served subnet")
+            elif by_link.setdefault(self._homes[part].link, (address, self._homes[part]))[0] != address:
+                self._note(given, address, "dropped; ddhcp reserves one IPv6 address for a host on each link")
+        for address, home in by_link.values():
+            self._add(given, address, [home], with_prefix=address == next(iter(by_link.values()))[0])
+        if applies and not by_link and (given.prefixes or not given.addresses):
+            self._add(given, None, applies, with_prefix=True)
+
+    def _add(self, given: Host6, address: IPv6Address | None, applies: list[Subnet6], *, with_prefix: bool) -> None:
+        host = replace(given, addresses=[address] if address else [], prefixes=[])
+        places = {each.link for each in applies} if address or len(applies) < len(self._subnets) else {""}
+        places |= {f"in {cover(address, address, _LINK_BITS)}"} if address else set()  # subnets may be smaller
+        for place in sorted(places):
+            if place == min(places) or host.identity != NEVER:
+                validate_identifiers(host, place, self._claimed, self._model)
+        if host.identity == NEVER:
+            return
+        if address and (owner := self._owners.get(address)):
+            for kind in IDENTIFIERS:
+                getattr(owner, kind).extend(getattr(host, kind))
+            if (host.hostname, host.scopes, given.prefixes) != (owner.hostname, owner.scopes, owner.prefixes):
+                self._model.note(
+                    host.location, address, "the host now has the settings of the first one with its address"
+                )
+        elif len(self.found) >= MAX_RESERVATIONS:
+            self._note(host, "", f"the limit is {MAX_RESERVATIONS} reservations")
+        elif address is None or self._takes_slot(host, IPv6Network(address)):
+            self._owners |= {address: host} if address else {}
+            self.found[host] = applies
+            for prefix in given.prefixes if with_prefix else ():
+                self._add_prefix(host, prefix)
+
+    def _add_prefix(self, host: Host6, prefix: IPv6Network) -> None:
+        other = self._prefixes.overlapping(prefix[0], prefix[-1]) or self._links.overlapping(prefix[0], prefix[-1])
+        if host.prefixes:
+            self._note(host, prefix, "dropped; ddhcp reserves one prefix for a host")
+        elif other or not _is_leasable(prefix):
+            self._note(host, prefix, "dropped; the prefix is not unicast, or overlaps a subnet or another reservation")
+        elif self._takes_slot(host, prefix):
+            host.prefixes.append(prefix)
+            self._prefixes.add(prefix)
+
+    def _takes_slot(self, host: Host6, reserved: IPv6Network) -> bool:
+        slot = slot_of(int(reserved[0]), reserved.prefixlen)
+        if slot in self._slots:
+            cause = "dropped; it happens to need the same place in the lease table as another one, so choose anew"
+            self._note(host, reserved, cause)
+            return False
+        self._slots.add(slot)
+        return True
+
+    def _note(self, host: Host6, what: object, cause: str) -> None:
+        self._model.note(host.location, what, cause, Severity.SERVICE)

@@ -1,0 +1,107 @@
+"""Kea's client classes: who is a member, and in which order classes are assigned."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from ..conditions import ALWAYS, KNOWN, NEVER, UNSUPPORTED, Atom, Condition, Test, all_of, any_of, atoms, negate
+from ..expressions import Dialect
+from ..model import ImportModel
+from ..options import VENDOR_CLASS
+from ..report import Severity
+from ..rules import Rule
+from .syntax import Node
+
+LATE = "late "  # in a shared network, a reservation's classes are assigned only after the lease
+_VENDOR_PREFIX, _HA_PREFIX = "VENDOR_CLASS_", "HA_"
+
+
+@dataclass
+class ClientClass:
+    """An element of client-classes."""
+
+    name: str
+    test: Condition
+    is_additional: bool  # evaluated only where a subnet or pool lists it
+    options: list[Rule]
+    parameters: list[Rule]
+    lifetimes: list[Rule]
+
+    @property
+    def rules(self) -> list[Rule]:
+        """All settings of the class."""
+        return [*self.options, *self.parameters, *self.lifetimes]
+
+
+class ClientClasses:
+    """The classes of one Kea server. ``names`` receives the name of each condition."""
+
+    def __init__(self, model: ImportModel, names: dict[Condition, str]) -> None:
+        self._model, self._names = model, names
+        self._classes: dict[str, ClientClass] = {}
+
+    def add(self, node: Node, dialect: Callable[[Callable[[str], Condition]], Dialect], *rules: list[Rule]) -> None:
+        """Read a class. ``dialect`` gets the lookup of class names. ``rules``: options, parameters and lifetimes."""
+        name, text = node.text("name"), node.text("test")
+        test = UNSUPPORTED if text or node.values.get("template-test") else NEVER
+        if text:
+            try:
+                test = dialect(self._defined_member).condition(text)
+            except ValueError as error:
+                severity = Severity.SERVICE if name == "DROP" else Severity.OPTIONS
+                self._model.note(node.locations["test"], text, f"{error}; it is treated as false", severity)
+        is_additional = any((node.get("only-if-required", bool), node.get("only-in-additional-list", bool)))
+        self._classes[name] = ClientClass(name, test, is_additional, *rules)
+        self._names.setdefault(test if test != NEVER else _implicit_member(name), name)
+
+    def tags_of(self, reservation: Node) -> set[str]:
+        """Return the classes that a reservation lists, and report it if their order matters."""
+        names = reservation.items("client-classes", str)
+        listed = [name for name in names if name in self._classes]
+        keys = [rule.key for name in listed for rule in self._classes[name].rules]
+        if len(set(keys)) < len(keys) and listed != [name for name in self._classes if name in listed]:
+            cause = "where these classes disagree, the one defined first now wins, not the one listed first"
+            self._model.note(reservation.locations["client-classes"], ", ".join(listed), cause)
+        return set(names)
+
+    def member(self, name: str) -> Condition:
+        """Return the condition for membership of a class."""
+        if name == "ALL" or name.startswith(_HA_PREFIX):  # ddhcp balances the load by itself
+            return ALWAYS
+        if name in ("KNOWN", "UNKNOWN"):
+            return KNOWN if name == "KNOWN" else negate(KNOWN)
+        found = self._classes.get(name)
+        return any_of((found.test if found and not found.is_additional else NEVER, _implicit_member(name)))
+
+    def _defined_member(self, name: str) -> Condition:
+        condition = self.member(name)
+        if name not in self._classes and condition == Atom(Test.TAG, name):
+            raise ValueError("no class of this name is defined before")
+        return condition
+
+    def guard(self, node: Node) -> Condition:
+        """Return which clients may use a network, pool or option."""
+        names = [name for key in ("client-class", "client-classes") for name in node.items(key, str) if name]
+        return any_of(map(self.member, names)) if names else ALWAYS
+
+    def memberships(self, listings: list[tuple[Node, Condition]]) -> list[tuple[ClientClass, Condition]]:
+        """Return the classes in the order in which Kea assigns them. ``listings`` may name additional classes."""
+        classes = list(self._classes.values())
+        found = [(each, _implicit_member(each.name)) for each in classes if each.name.startswith(_VENDOR_PREFIX)]
+        found += ((each, Atom(Test.TAG, each.name)) for each in classes)
+        regular = [(each, self.member(each.name)) for each in classes]
+        found += sorted(regular, key=lambda pair: KNOWN in atoms(pair[1]))
+        found += ((each, Atom(Test.TAG, LATE + each.name)) for each in classes if listings)
+        for node, condition in listings:
+            names = node.items("require-client-classes", str) + node.items("evaluate-additional-classes", str)
+            for each in filter(None, map(self._classes.get, names)):
+                is_unconditional = each.test == NEVER and "evaluate-additional-classes" in node.values
+                found.append((each, all_of(condition, ALWAYS if is_unconditional else each.test)))
+        return found
+
+
+def _implicit_member(name: str) -> Condition:
+    """Return the match condition of a Kea class without a test: VENDOR_CLASS_*, or one listed by a reservation."""
+    vendor = name.removeprefix(_VENDOR_PREFIX)
+    return Atom(Test.EQUALS, VENDOR_CLASS, vendor.encode()) if vendor not in (name, "") else Atom(Test.TAG, name)

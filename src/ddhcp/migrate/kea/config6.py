@@ -1,0 +1,195 @@
+"""Read Kea's DHCPv6 configuration.
+
+Options take precedence in the order host, pool, subnet, shared network, class, global (Dhcpv6Srv::buildCfgOptionList).
+For lifetimes, classes come before the subnet (AllocEngine::getLifetimes6).
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from ipaddress import IPv6Address, IPv6Network
+
+from ..conditions import ALWAYS, Atom, Condition, Test, all_of
+from ..ipv6.expressions import dialect6
+from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
+from ..ipv6.options import code_of, pack_spaces
+from ..model import Host6, ImportModel, Pool6, Subnet6
+from ..options import hardware
+from ..report import Severity
+from ..rules import DENY, DNS_DOMAIN, INFINITE_S, TIMES, UNSET, Parameters, Rule, combine, restrict
+from .classes import LATE
+from .options import octets, withhold
+from .options6 import Options6
+from .server import TIMERS, KeaServer, inherited, qualified, reservation_modes, subnet_chains, timer_rules
+from .syntax import Node
+
+_VALID = "valid-lifetime"
+_DEFAULT_VALID_S = 7200
+_IDENTIFIERS = ("hw-address", "duid")
+_MAC_FROM_RELAY = {"any", "client-link-addr-option", "rfc6939"}  # the mac-sources that include ddhcp's
+_RELAY_SUPPLIED = ["65"]  # the default of relay-supplied-options
+
+
+class Kea6(KeaServer):
+    """Reads the configuration of kea-dhcp6."""
+
+    def __init__(self, model: ImportModel) -> None:
+        super().__init__(model, model.dhcp6.class_names)
+        self._options = Options6()
+        self._identifiers = list(_IDENTIFIERS)
+        self._with_global_hosts: list[Subnet6] = []
+        self._suffixes: dict[Subnet6, str] = {}
+        self._has_ddns = False
+
+    def read(self, root: Node) -> None:
+        """Read the section "Dhcp6"."""
+        dhcp6 = self._model.dhcp6
+        dhcp6.derive, dhcp6.lease_file = self._derive, self._lease_file(root, 6)
+        for each in root.children("interfaces-config"):
+            dhcp6.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
+        self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
+        self._hooks(root)
+        self._relay_options(root)
+        self._has_ddns = self._ddns_client(root)
+        for each in root.children("option-def"):
+            with self._reporting(each, f"option-def {each.text('name')}"):
+                self._options.define(each)
+        for each in root.children("client-classes"):
+            with self._reporting(each, f"class {each.text('name')}"):
+                rules = self._option_data(each), list[Rule](), self._lifetimes(each)
+                self._classes.add(each, partial(dialect6, code_of, is_kea=True), *rules)
+        chains = subnet_chains(root, "subnet6")
+        if not chains:
+            cause = 'ddhcp answers only in a subnet; add one without pools to "subnet6" for each link, and import again'
+            self._model.note(root.location, "Dhcp6", cause, Severity.SERVICE)
+        for chain in chains:
+            with self._reporting(chain[-1], f"subnet {chain[-1].text('subnet')}", Severity.SERVICE):
+                self._subnet(chain)
+        self._hosts([root], self._with_global_hosts)
+
+    def _relay_options(self, root: Node) -> None:
+        if (sources := root.items("mac-sources", str)) and not _MAC_FROM_RELAY.intersection(sources):
+            cause = "ddhcp takes a client's MAC address from the frame, or from the relay's option 79"
+            self._model.note(root.locations["mac-sources"], "mac-sources", cause, Severity.SERVICE)
+        if root.items("relay-supplied-options", str) not in ([], _RELAY_SUPPLIED):
+            cause = "ddhcp does not pass on options that a relay supplies (RFC 6422); set them in the subnet"
+            self._model.note(root.locations["relay-supplied-options"], "relay-supplied-options", cause)
+
+    def _option_data(self, node: Node) -> list[Rule]:
+        rules: list[Rule] = []
+        for each in node.children("option-data"):
+            with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
+                rules += restrict(self._options.rules(each), self._classes.guard(each))
+        return sorted(rules, key=lambda rule: rule.condition != ALWAYS)
+
+    def _lifetimes(self, node: Node) -> list[Rule]:
+        rules = []
+        for key in (_VALID, PREFERRED):
+            given, *bounds = (node.get(prefix + key, int) for prefix in ("", "min-", "max-"))
+            seconds = next(filter(None, (given, *bounds)), 0)
+            rules += [Rule(key, min(seconds, INFINITE_S))] if seconds > 0 else []
+            for prefix, bound in zip(("min-", "max-"), bounds, strict=True):
+                if bound and bound != seconds:
+                    cause = "ddhcp ignores the lifetimes that a DHCPv6 client asks for"
+                    self._model.note(node.locations[prefix + key], prefix + key, cause)
+        return rules
+
+    def _derive(self, parameters: Parameters) -> None:
+        pack_spaces(parameters, self._options.containers)
+        withhold(parameters)
+        parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in (_VALID, PREFERRED, *TIMERS)))
+
+    # --- subnets and hosts ---
+
+    def _subnet(self, chain: list[Node]) -> None:
+        networks, node = chain[1:], chain[-1]
+        subnet = Subnet6(node.location, _network(node.text("subnet")))
+        subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
+        subnet.interface = inherited(networks, "interface", str) or ""
+        for relay in (relay for each in networks for relay in each.children("relay")):
+            given = map(IPv6Address, relay.items("ip-addresses", str) + relay.items("ip-address", str))
+            subnet.relays = [each for each in given if not each.is_unspecified] or subnet.relays
+        subnet.rapid_commit = bool(inherited(chain, "rapid-commit", bool))
+        subnet.guard = all_of(*map(self._classes.guard, networks))
+        levels = [(each, ALWAYS) for each in networks]
+        is_iterative = inherited(chain, "allocator", str) in (None, "iterative")
+        for key, read in (("pools", partial(_address_pool, is_iterative=is_iterative)), ("pd-pools", _prefix_pool)):
+            for each in node.children(key):
+                with self._reporting(each, f"pool {each.text('pool') or each.text('prefix')}", Severity.SERVICE):
+                    subnet.pools.append(read(each, self._classes.guard(each)))
+                    levels.append((each, Atom(Test.POOL, len(subnet.pools) - 1)))
+        subnet.scopes = self._scopes(chain, levels)
+        self._model.dhcp6.subnets.append(subnet)
+        self._suffixes[subnet] = self._suffix(chain)
+        uses_global, uses_own = reservation_modes(chain)
+        if uses_global:
+            self._with_global_hosts.append(subnet)
+        self._hosts(chain, [subnet] if uses_own else [])
+
+    def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
+        sends_updates = inherited(chain, "ddns-send-updates", bool) is not False and self._has_ddns
+        domain = self._suffix(chain).encode() if sends_updates else None
+        return [
+            [Rule(DENY, True, self._classes.member("DROP")), Rule(DNS_DOMAIN, domain)],
+            self._option_data(chain[0]),
+            *(restrict(each.options, condition) for each, condition in self._classes.memberships(levels)[::-1]),
+            *(restrict(self._option_data(node), condition) for node, condition in levels),
+            *(timer_rules(node) + self._lifetimes(node) for node in chain),
+            *(restrict(each.lifetimes, condition) for each, condition in self._classes.memberships([])[::-1]),
+        ]
+
+    def _hosts(self, chain: list[Node], subnets: list[Subnet6]) -> None:
+        for node in chain[-1].children("reservations"):
+            what = f"reservation {node.text('hostname') or node.text('duid') or node.text('hw-address')}"
+            with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
+                if not subnets:
+                    raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
+                host = self._host(node, subnets)
+                if len(chain) > 2:
+                    host.tags = {LATE + tag for tag in host.tags}
+                self._model.dhcp6.hosts.append(host)
+
+    def _host(self, node: Node, subnets: list[Subnet6]) -> Host6:
+        host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets)
+        for key, values in zip(_IDENTIFIERS, (host.macs, host.duids), strict=True):
+            if (text := node.text(key)) and key in self._identifiers:
+                values.append(hardware(text) or octets(text))
+        host.addresses = [IPv6Address(text.strip()) for text in node.items("ip-addresses", str)]
+        host.prefixes = list(map(_network, node.items("prefixes", str)))
+        home = next((each for each in subnets for address in host.addresses if address in each.network), subnets[0])
+        host.hostname = qualified(node.text("hostname").strip().lower(), self._suffixes[home])
+        host.scopes = [self._option_data(node)]
+        return host
+
+
+def _network(text: str) -> IPv6Network:
+    return IPv6Network(text.replace(" ", ""), strict=False)
+
+
+def _address_pool(node: Node, condition: Condition, *, is_iterative: bool) -> Pool6:
+    text = node.text("pool")
+    if "/" in text:
+        first, last = _network(text)[0], _network(text)[-1]
+    else:
+        low, _, high = text.partition("-")
+        first, last = IPv6Address(low.strip()), IPv6Address(high.strip())
+    return Pool6(node.location, first, last, condition=condition, is_sequential=is_iterative)
+
+
+def _prefix_pool(node: Node, condition: Condition) -> Pool6:
+    network, length = _network(f"{node.text('prefix')}/{node.get('prefix-len', int)}"), node.get("delegated-len", int)
+    if length is None:
+        raise ValueError("the pool has no delegated-len")
+    if not node.get("excluded-prefix-len", int):
+        node.text("excluded-prefix")  # config-get shows "::" for none
+    return Pool6(node.location, network[0], network[-1], length, condition)
+
+
+def _times(valid_s: int | None, preferred_s: int | None, *timers: float | None) -> Lifetimes:
+    """Compute T1 and T2 as Kea's Dhcpv6Srv::setTeeTimes does."""
+    renew_s, rebind_s, calculates, renew_share, rebind_share = timers
+    times = lifetimes(valid_s or _DEFAULT_VALID_S, preferred_s, None, None)
+    if calculates in (None, True) and times.preferred_s != INFINITE_S:
+        renew_s = times.preferred_s * (renew_share or 0.5) if renew_s is None else renew_s
+        rebind_s = times.preferred_s * (rebind_share or 0.8) if rebind_s is None else rebind_s
+    return lifetimes(times.valid_s, times.preferred_s, round(renew_s or 0), round(rebind_s or 0))

@@ -1,0 +1,83 @@
+"""Kea's DHCPv6 option definitions, option data and option spaces."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from ..ipv6 import options
+from ..ipv6.options import ADDRESS, ADDRESSES, DOMAIN, TEXT, Format
+from ..rules import AlwaysSend, Rule, Suboption
+from .options import SUPPRESSED, octets, split_values
+from .syntax import Node
+
+_TOP, _NTP, _CABLE = "dhcp6", "v6-ntp-server-suboptions", "vendor-4491"
+# From std_option_defs.h and docsis3_option_defs.h.
+_SUBOPTIONS = (
+    (_NTP, "ntp-server-address", options.NTP_ADDRESS, ADDRESS),
+    (_NTP, "ntp-server-multicast", options.NTP_MULTICAST, ADDRESS),
+    (_NTP, "ntp-server-fqdn", options.NTP_NAME, DOMAIN),
+    (_CABLE, "tftp-servers", 32, ADDRESSES),
+    (_CABLE, "config-file", 33, TEXT),
+    (_CABLE, "syslog-servers", 34, ADDRESSES),
+    (_CABLE, "time-servers", 37, ADDRESSES),
+    (_CABLE, "time-offset", 38, Format(("int32",))),
+)
+
+
+def _built_in() -> dict[tuple[str, str | int], tuple[int, Format]]:
+    return {(space, key): (code, form) for space, name, code, form in _SUBOPTIONS for key in (name, code)}
+
+
+@dataclass
+class Options6:
+    """The option definitions of kea-dhcp6, by space and name or code, and the option that contains each space."""
+
+    definitions: dict[tuple[str, str | int], tuple[int, Format]] = field(default_factory=_built_in)
+    containers: dict[str, int] = field(default_factory=lambda: {_NTP: options.NTP_SERVER})
+
+    def define(self, node: Node) -> None:
+        """Read an element of Kea's option-def. Raises ValueError."""
+        space, code, kind = node.text("space") or _TOP, node.get("code", int), node.text("type")
+        if code is None:
+            raise ValueError("the definition has no code")
+        record = tuple(each.strip() for each in node.text("record-types").split(","))
+        form = Format(record if kind == "record" else (kind,), bool(node.get("array", bool)))
+        if inner := node.text("encapsulate"):
+            if space != _TOP or kind != "empty":
+                raise ValueError("sub-options are imported only in a top-level option of type empty")
+            options.option_rule(code, None)  # checks the code
+            self.containers[inner] = code
+        self.definitions[space, code] = self.definitions[space, node.text("name")] = code, form
+
+    def rules(self, node: Node) -> list[Rule]:
+        """Read an element of Kea's option-data. Raises ValueError."""
+        space, text = node.text("space") or _TOP, node.text("data")
+        code, form = self._definition(space, node.text("name"), node.get("code", int))
+        is_csv, inner = node.get("csv-format", bool) is not False, "" if space == _TOP else space
+        outer = self.containers.get(inner, options.VENDOR_OPTIONS) if inner else code
+        forced = [Rule(AlwaysSend(outer), True)] if node.get("always-send", bool) else []
+        if node.get("never-send", bool):
+            return [options.option_rule(code, None, inner) if inner else Rule(Suboption(SUPPRESSED, code), True)]
+        is_container = (code == options.VENDOR_OPTIONS and is_csv) or (code in self.containers.values() and not text)
+        if is_container and not inner:
+            return forced
+        data = b"" if not text else _record(form, text) if is_csv else octets(text)
+        rule = options.option_rule(code, data, inner)
+        if not data and not inner:
+            raise ValueError("ddhcp does not send empty options")
+        return [*forced, rule]
+
+    def _definition(self, space: str, name: str, code: int | None) -> tuple[int, Format]:
+        if space != _TOP and space not in self.containers and options.enterprise_of(space) is None:
+            raise ValueError("this option space is not imported; set its option in options6, in hexadecimal")
+        if known := self.definitions.get((space, name if code is None else code)):
+            return known
+        if code is None and space != _TOP:
+            raise ValueError("the file does not define this sub-option")
+        code = options.code_of(name) if code is None else code
+        return code, options.format_of(code) if space == _TOP else options.BYTES
+
+
+def _record(form: Format, text: str) -> bytes:
+    pairs = options.fields(form, split_values(text))
+    return b"".join(octets(value) if kind == "binary" else options.encode_field(kind, value) for kind, value in pairs)

@@ -1,0 +1,56 @@
+"""The generated TOML tables of one address family, and the parts of them that both families have."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from .model import Host, ImportModel
+from .rules import LeaseTimes
+from .toml_values import Table
+from .validation import is_name
+
+FOR_BOTH_FAMILIES = frozenset(("lease-time", "renewal-time", "rebinding-time", "deny"))  # in a class or reservation
+
+
+@dataclass
+class Tables:
+    """One family's part of the generated configuration.
+
+    ``places``: the networks in which each reservation applies. ``tests_known``: having a reservation matters.
+    ``global_times``: the lease times in ``global_settings``.
+    """
+
+    global_settings: Table = field(default_factory=dict)
+    subnets: list[Table] = field(default_factory=list)
+    classes: list[Table] = field(default_factory=list)
+    reservations: dict[Host, Table] = field(default_factory=dict)
+    places: dict[Host, list[str]] = field(default_factory=dict)
+    tests_known: bool = False
+    global_times: set[LeaseTimes] = field(default_factory=set)
+
+
+def reaches_dhcpv6(table: Table) -> bool:
+    """Return whether the DHCPv4 options of a class or reservation apply to DHCPv6 too."""
+    return "domain-search" in table.get("options", {})
+
+
+def identifier_table(host: Host) -> Table:
+    """Return the keys by which a reservation matches its client."""
+    identifiers: dict[str, list[bytes] | list[str]] = {
+        "mac": host.macs, "client-id": host.client_ids, "duid": host.duids, "called": host.called,
+        "circuit-id": host.circuit_ids, "remote-id": host.remote_ids,
+    }  # fmt: skip
+    return {key: values if values[1:] else values[0] for key, values in identifiers.items() if values}
+
+
+def host_settings(host: Host, classes: Mapping[str, str], model: ImportModel) -> Table:
+    """Return a reservation's host name and classes. ``classes``: their names, by host tag."""
+    settings: Table = {}
+    if is_name(host.hostname):
+        settings["hostname"] = host.hostname
+    elif host.hostname:
+        model.note(host.location, host.hostname, "not a valid host name")
+    if listed := [classes[tag] for tag in sorted(host.tags) if tag in classes]:
+        settings["classes"] = listed
+    return settings
