@@ -561,6 +561,8 @@ class Policy:
             places = [f" in subnet {network}" for network in networks]
             if reservation.address6 is not None:
                 places.append(f" in subnet {address_text(reservation.address6 >> 64 << 64)}/64")
+            else:
+                places += [f" in subnet {network}" for network in reservation.subnets6]
             found += [(reservation, place) for place in places or [""]]
         return found
 
