@@ -19,7 +19,7 @@ from ddhcp.core import effects as f
 from ddhcp.core.events import DhcpReceived
 from ddhcp.core.ipv6.binding import ia_chaddr, ia_identity
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.policy import Network, Policy, PrefixPool, Reservation
+from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Reservation
 from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.hooks import Hooks
@@ -362,6 +362,29 @@ def test_only_a_hook_that_asks_is_called_for_dhcpv6(lan, events, tmp_path):
         assert "conflict6" in calls
     else:
         assert not re.search(r"2001:|[a-z]6|\d{7}", " ".join(calls))
+
+
+def test_clients_that_match_no_subnet_are_reported_if_that_looks_like_a_mistake(make):
+    elsewhere = replace(SUBNET, network=prefix("2001:db8:7::/64"))
+    lan = make(policy=Policy(subnets6=(elsewhere,)))
+
+    def problems():
+        return {each["name"]: each["text"] for each in lan.servers[0].ask("status")["problems"]}
+
+    assert not lan.client().boot()
+    assert "no interface is in 2001:db8:7::/64" in problems()["interface-unserved"]
+    lan.edit(subnets6=(replace(elsewhere, relays=(prefix("2001:db8:7::1"),)),))
+    assert problems() == {}
+    assert not lan.client(relays=[RELAY]).boot()
+    assert "relay 2001:db8:1::fe on client0" in problems()["relay-dropped"]
+
+
+def test_the_options_of_each_subnet_are_shown(make):
+    subnet = replace(SUBNET, profile=Profile(options6={c.OPT_DNS_SERVERS: bytes(16)}))  # "::" stands for the server
+    server = make(policy=Policy(subnets6=(subnet,))).servers[1]
+    assert re.search(r"in 2001:db8:1::/64 .* 23 dns-servers 2001:db8:1::3", unwrapped(server.ctl("options")))
+    assert server.json("subnets")["subnets6"][0]["dns_servers"] == ["2001:db8:1::3"]
+    assert [row["code"] for row in server.json("options", "list", "aftr", "-6")["names"]] == [64]
 
 
 def test_an_ipv6_only_server_shows_no_ipv4_pool(make):

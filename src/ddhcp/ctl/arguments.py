@@ -144,6 +144,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "For a permanent change on all nodes, use ddhcpctl config set.",
     )  # fmt: skip
     options.add_argument("change", nargs="?", choices=("set", "remove", "list"), help="default: show the options")
+    options.add_argument("-6", dest="ipv6", action="store_true", help="with list: the names of DHCPv6 options")
     options.add_argument("option", nargs="?", metavar="NAME[=VALUE]", help="the option, by name or code")
     peer_down = add(
         "peer-down", commands.peer_down, "declare a dead peer down, to take over its free addresses",

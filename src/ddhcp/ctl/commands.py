@@ -343,6 +343,10 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     if options.change == "list":
         return _option_names(options)
+    if options.ipv6 and options.change is not None:
+        raise CtlError(
+            "DHCPv6 options have no temporary values; set them with: ddhcpctl config set options6.NAME=VALUE"
+        )
     if options.change is not None and options.option is None:
         example = "dns-servers=10.0.0.53" if options.change == "set" else "dns-servers"
         raise CtlError(f"which option? for example: ddhcpctl options {options.change} {example}")
@@ -369,14 +373,21 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def _option_names(options: argparse.Namespace) -> Object:
     """List DHCP option names. This needs no daemon."""
-    from ..dhcp import OPTIONS, option_aliases
     from . import views
 
+    if options.ipv6:
+        from ..dhcp6 import options as known6
+
+        known = [(code, x.name, known6.option_aliases(code), x.kind.value) for code, x in known6.OPTIONS.items()]
+    else:
+        from ..dhcp import OPTIONS, option_aliases
+
+        known = [(code, x.name, option_aliases(code), x.kind.value) for code, x in OPTIONS.items()]
     wanted = (options.option or "").lower()
     rows: list[Object] = [
-        {"code": code, "name": info.name, "also": list(option_aliases(code)), "value": info.kind.value}
-        for code, info in OPTIONS.items()
-        if wanted in " ".join((str(code), info.name, *option_aliases(code)))
+        {"code": code, "name": name, "also": list(aliases), "value": kind}
+        for code, name, aliases, kind in known
+        if wanted in " ".join((str(code), name, *aliases))
     ]
     show(options, lambda: views.option_names(rows))
     return {"names": rows}

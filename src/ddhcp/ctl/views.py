@@ -341,11 +341,16 @@ def statistics(found: dict[str, int]) -> RenderableType:
 def options(found: Object) -> RenderableType:
     """Render each network's DHCP options and their sources."""
     parts: list[RenderableType] = [text(line) for line in _lease_times(found)]
-    for each in found.get("networks") or [found]:
+    for each in found.get("networks") or ([] if found.get("networks6") else [found]):
         parts.append(Text(""))
         if "network" in each:
             parts.append(text(f"Clients on {each['interface']}, in {each['network']}, get", "bold"))
         parts.append(_option_rows(each["options"]))
+    for each in found.get("networks6", ()):
+        from . import views6
+
+        title = f"DHCPv6 clients in {each['network']} get leases of {_lease_time(each['lease_time_s'])}"
+        parts += [Text(""), text(title + " and" * bool(each["options"]), "bold"), *views6.options(each["options"])]
     return Group(*parts)
 
 
@@ -385,7 +390,7 @@ def option_names(rows: list[Object]) -> RenderableType:
     result = table("code", "option", "also", "value", right=("code",))
     for row in rows:
         result.add_row(text(row["code"]), text(row["name"]), text(", ".join(row["also"])), text(row["value"]))
-    return result if rows else Text("No option matches. Unnamed options are set by code, 1 to 254.")
+    return result if rows else Text("No option matches. Unnamed options are set by code.")
 
 
 def reservations(found: Object) -> RenderableType:

@@ -1,4 +1,7 @@
-"""Renders DHCPv6 leases, history and status. An address takes half of 80 columns, so the tables have few others."""
+"""Renders DHCPv6 leases, history, options and status.
+
+An address takes half of 80 columns, so the tables have few others.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +46,17 @@ def history(rows: Sequence[Object]) -> RenderableType:
         cells = ((row["address"], *client), (row["node"], *port), (date_and_time(row["began_at"]), end))
         result.add_row(*(Text("\n".join(map(safe, lines))) for lines in cells))
     return result
+
+
+def options(rows: Sequence[Object]) -> list[RenderableType]:
+    """Render DHCPv6 options as a table, if there are any."""
+    from ..dhcp6.options import format_option, option_name
+
+    result = table("code", "option", "value", right=("code",))
+    for row in rows:
+        code = row["code"]
+        result.add_row(*map(text, (code, option_name(code), format_option(code, bytes.fromhex(row["value"])))))
+    return [result] if rows else []
 
 
 def status(found: Object) -> list[tuple[str, RenderableType]]:

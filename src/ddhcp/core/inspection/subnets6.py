@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity, ScopeNumber
+from ..events import ClientLink6
 from ..ipv6.prefix import BITS, Prefix
 from ..policy import Subnet6
 from ..state.component import Component
 from ..wiring import Components
 
-_OPT_DNS_SERVERS: Final = 23  # RFC 3646 3
-_ADDRESS_SIZE: Final = 16
+_NO_LINK: Final = ClientLink6("", b"", 0, ())
 
 
 @dataclass(slots=True)
@@ -41,7 +41,7 @@ class Subnet6View:
     prefix_pools: list[PoolUsage]
     reservations: int
     lease_time_s: int
-    dns_servers: list[int]
+    options: dict[int, bytes]
     interfaces: list[str]
     servers: list[NodeIdentity]
 
@@ -85,12 +85,12 @@ class Subnet6Inspection(Component):
             subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
             spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
             peers = [x.address for x in self._peers if spans and x.serves(spans[0][0]) and not x.has_left]
-            dns = subnet.profile.options6.get(_OPT_DNS_SERVERS, everyone.options6.get(_OPT_DNS_SERVERS, b""))
+            links = [link for name, link in dhcp6.links.links.items() if number in dhcp6.links.subnets_on(name)]
+            link = next(iter(links or dhcp6.links.links.values()), _NO_LINK)
             view = Subnet6View(
                 subnet, usage[0], sorted(usage[1:], key=lambda x: x.network.first), reserved[number],
                 subnet.profile.lease_time_s or everyone.lease_time_s or context.lease_time_s,
-                [int.from_bytes(dns[at : at + _ADDRESS_SIZE], "big") for at in range(0, len(dns), _ADDRESS_SIZE)],
-                [name for name in dhcp6.links.links if number in dhcp6.links.subnets_on(name)],
+                dhcp6.default_options(link, subnet), [each.name for each in links],
                 [context.address, *peers] if usage[0].is_served else peers,
             )  # fmt: skip
             found.append(view)

@@ -240,10 +240,10 @@ class Api:
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
-            from .dhcp6.status import ipv6_status
+            from .dhcp6.status import ignored_clients, ipv6_status
 
             ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, 0, redundancy, now)
-            found += ipv6_problems
+            found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
@@ -452,7 +452,11 @@ class Api:
         return next((each for each in devices if self._node.inspect.lease_of(each)), devices[0] if devices else None)
 
     def _options(self, arguments: Arguments) -> Answer:
-        options = self._node.options()
+        options, networks6 = self._node.options(), []
+        if self._node.config.policy.subnets6:
+            from .dhcp6.subnets import option_rows
+
+            networks6 = option_rows(self._node, self._clock())
         return {
             "lease_time_s": self._node.lease_time_s,
             "lease_times": {str(network): seconds for network, seconds in self._node.subnets.lease_times().items()},
@@ -468,6 +472,7 @@ class Api:
                 }
                 for each in self._node.client_networks()
             ],
+            "networks6": networks6,
         }
 
     def _source(self, code: int) -> str:

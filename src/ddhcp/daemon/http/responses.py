@@ -331,6 +331,14 @@ OPTIONS = response(
         record(interface=string(), network=string(), options=array(_EFFECTIVE_OPTION)),
         "Effective options of each client network",
     ),
+    networks6=array(
+        record(
+            network=string(),
+            lease_time_s=unsigned(),
+            options=array(record(code=unsigned(), value=string("Hexadecimal"))),
+        ),
+        "Effective DHCPv6 options of each IPv6 subnet",
+    ),
 )
 
 _NODE_RESULT = {"name": _NODE_NAME, "address": _NODE_ADDRESS, "note": nullable(string("Human-readable detail"))}

@@ -85,6 +85,11 @@ class RecentEvents:
                 (x.fields for x in reversed(self._events) if x.name == name and x.fields.get(field) == value), None
             )
 
+    def since(self, name: str, at: float) -> list[Mapping[str, JsonValue]]:
+        """Return the fields of the buffered ``name`` events since a Unix time, oldest first."""
+        with self._lock:
+            return [event.fields for event in self._events if event.name == name and event.at >= at]
+
     def count_since(self, name: str, at: float) -> int:
         """How many log events of this name are in the ring buffer since a Unix time, with those for IPv6 blocks."""
         with self._lock:

@@ -133,7 +133,7 @@ class Policies6(Component):
         )
         client = Client(link, subnets, host, denial(host, classes))
         for subnet in subnets:
-            client.terms[subnet] = self._terms(link, slots.subnets[subnet], classes, host)
+            client.terms[subnet] = self.terms(link, slots.subnets[subnet], classes, host)
             for pool in slots.pools_of[subnet]:
                 only = self._classes.of(slots.pools[pool].only)
                 if slots.dynamic[pool] and (not only or only & memberships):
@@ -142,9 +142,10 @@ class Policies6(Component):
             client.reserved = _reserved_slots(host, subnets, slots)
         return client
 
-    def _terms(
+    def terms(
         self, link: ClientLink6, subnet: Subnet6, classes: tuple[ClientClass, ...], host: Reservation | None
     ) -> Terms:
+        """Return the options and times of a client in a subnet."""
         layers: list[Profile] = [self._policy.everyone, subnet.profile, *(each.profile for each in classes)]
         layers += [host.profile] if host is not None else []
         options = {code: value for layer in layers for code, value in layer.options6.items()}

@@ -10,9 +10,10 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
-from ...events import STALE_AFTER_S, Dhcp6Received
+from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
 from ...ipv6.binding import client_fields
 from ...ipv6.prefix import address_text
+from ...policy import Subnet6
 from ...state.blocks import UNKNOWN_ADDRESS
 from ...state.client_log import client_fields6
 from ...state.component import Component, State
@@ -60,6 +61,10 @@ class Server6(Component):
         self._rate = RateLimiter(
             limits.discover_per_s, limits.discover_burst, limits.total_discover_per_s, limits.total_discover_burst
         )
+
+    def default_options(self, link: ClientLink6, subnet: Subnet6) -> dict[int, bytes]:
+        """Return the options of a client without classes and reservation."""
+        return self._policies.terms(link, subnet, (), None).options
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due, infinity if never."""

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Iterator
+
 from ....core import Node
 from ....core.ipv6.prefix import BITS
 from ....core.views import RedundancyView, SlotTotals
-from ..health import Problem
+from ...logs.recent import RecentEvents
+from ..health import MAX_NAMED, WARNING, Problem, listed
 from ..service import service_problems
 from ..subnets import exhaustion
 from .subnets import usage_fields
+
+IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
 
 
 def ipv6_status(
@@ -32,3 +38,26 @@ def ipv6_status(
         "routes": routes,
     }
     return status, [*exhaustion(usage, ipv6=True), *service_problems(node, usage, redundancy, now, ipv6=True)]
+
+
+def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Problem]:
+    """Report the relays and interfaces whose clients have recently matched no IPv6 subnet."""
+    ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
+    places = {(each.get("relay"), str(each["link"])): None for each in ignored if each["reason"] == "no-subnet"}
+    for relay, link in [place for place in places if place[0]][-MAX_NAMED:]:
+        yield Problem(
+            "relay-dropped", WARNING,
+            f"DHCPv6 messages from relay {relay} on {link} are dropped: no subnet contains that address, or `relays` "
+            f'lists only others. Add a [[subnet]] for its clients, or relays = ["{relay}"] to theirs.',
+        )  # fmt: skip
+    links = [link for relay, link in places if not relay]
+    views = node.subnets.ipv6.views(now) if links else []
+    # Hosts also ask on links that are meant to have no DHCPv6, so it takes a subnet that nobody serves.
+    idle = [str(view.subnet.network) for view in views if not view.servers and not view.addresses.used]
+    links = [link for link in links if not any(link in view.interfaces for view in views)]
+    if idle and links:
+        yield Problem(
+            "interface-unserved", WARNING,
+            f"DHCPv6 clients on {listed(links)} get no reply, and no interface is in {listed(idle)}. If that is their "
+            f'subnet, give this node an address in it, or set interface = "{links[0]}" in its [[subnet]].',
+        )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The IPv6 part of the ``subnets`` command."""
+"""The IPv6 part of the commands ``subnets`` and ``options``."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from collections.abc import Sequence
 from ....core import Node
 from ....core.inspection.subnets6 import PoolUsage
 from ....core.ipv6.prefix import address_text
+from ....dhcp6.constants import OPT_DNS_SERVERS
 from ..subnets import node_name
+
+_ADDRESS_SIZE = 16
 
 
 def subnet6_rows(node: Node, now: float) -> list[dict[str, object]]:
@@ -24,10 +27,26 @@ def subnet6_rows(node: Node, now: float) -> list[dict[str, object]]:
             ],
             "reservations": view.reservations,
             "lease_time_s": view.lease_time_s,
-            "dns_servers": list(map(address_text, view.dns_servers)),
+            "dns_servers": _addresses(view.options.get(OPT_DNS_SERVERS, b"")),
             "interfaces": view.interfaces,
             "relays": list(map(str, view.subnet.relays)),
             "servers": [node_name(node, address) for address in view.servers],
+        }
+        for view in node.subnets.ipv6.views(now)
+    ]
+
+
+def _addresses(value: bytes) -> list[str]:
+    return [address_text(int.from_bytes(value[at : at + _ADDRESS_SIZE])) for at in range(0, len(value), _ADDRESS_SIZE)]
+
+
+def option_rows(node: Node, now: float) -> list[dict[str, object]]:
+    """Return the DHCPv6 options of each subnet, before classes and reservations apply."""
+    return [
+        {
+            "network": str(view.subnet.network),
+            "lease_time_s": view.lease_time_s,
+            "options": [{"code": code, "value": value.hex()} for code, value in sorted(view.options.items())],
         }
         for view in node.subnets.ipv6.views(now)
     ]
