@@ -242,7 +242,7 @@ class Api:
         if totals.ipv6 is not None:
             from .dhcp6.status import ignored_clients, ipv6_status
 
-            ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, 0, redundancy, now)
+            ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
