@@ -244,6 +244,7 @@ def test_explain_covers_both_families_of_a_device(lan):
         assert "No recent" not in text
         explained = json.loads(server.http(f"{PREFIX}/explain/{lan.router.held[1]}"))
         assert f"is leased to DUID {lan.router.duid.hex(':')}" in " ".join(explained["because"])
+    assert "IA_NA 1: Its last REQUEST" in unwrapped(lan.servers[0].ctl("explain", lan.ipv4))
     assert "IA_PD 1: Its last REQUEST" in unwrapped(lan.servers[1].ctl("explain", lan.phone.duid.hex()))
 
 
@@ -335,6 +336,14 @@ def test_the_history_tells_who_had_the_prefix_around_an_address(lan, is_granter_
     assert server.ask("history", subject="00:00:00:00:00:00")["history6"] == []
 
 
+@pytest.mark.parametrize("has_ipv6", [False, True])
+def test_a_silent_peer_is_missed_in_the_ipv6_history_only_if_it_has_ipv6_subnets(make, monkeypatch, has_ipv6):
+    lan = make()
+    lan.edit(1, subnets6=(SUBNET,) * has_ipv6)
+    monkeypatch.setattr(lan.servers[1].api.cluster.history, "handle_request", lambda source, request: None)
+    assert lan.servers[0].ask("history", subject="2001:db8:1::5")["silent"] == ["cellar"] * has_ipv6
+
+
 def test_a_history_query_for_a_prefix_round_trips():
     request = m.PeriodsRequest(7, HistoryQuery(prefix("2001:db8::/56"), 5, 9), 3)
     assert m.read(m.write(request)) == request
@@ -391,4 +400,5 @@ def test_an_ipv6_only_server_shows_no_ipv4_pool(make):
     lan = make(has_ipv4=False, policy=Policy(subnets6=(SUBNET,), serves_prefix=False))
     assert lan.client().boot()
     assert lan.servers[0].json("status")["health"] == "ok"
-    assert not re.search(r"10\.0\.|^pool|^blocks", lan.servers[0].ctl("status") + lan.servers[0].ctl("subnets"), re.M)
+    for command in (["status"], ["subnets"], ["blocks"], ["top", "--once"], ["explain", "02:00:00:00:00:77"]):
+        assert not re.search(r"10\.0\.|^pool|^blocks|own blocks", lan.servers[0].ctl(*command), re.M), command

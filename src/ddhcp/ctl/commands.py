@@ -88,6 +88,9 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
 
     try:
         status = daemon.ask("status")
+        if views.is_ipv6_only(status) and not options.json:
+            print("This node has no IPv4 subnet. `ddhcpctl subnets` shows the use of its IPv6 pools.")
+            return None
         network, block_size = status["pool"]["network"], status["pool"]["block_size"]
         pool = daemon.map(MAP_CELLS)
         source = iter(()) if options.map else daemon.rows("blocks", "blocks")

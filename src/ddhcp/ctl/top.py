@@ -63,12 +63,15 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     """Render a ``ddhcpctl top`` screen of ``height`` lines; rates come from two successive snapshots."""
     status = now.status
     drawn = PoolMap(now.map, IPv4Network(status["pool"]["network"]), status["pool"]["block_size"])
+    pool_map: list[RenderableType] = []
+    if not views.is_ipv6_only(status):
+        pool_map = [Rule(style="dim"), *drawn.rows(), *drawn.legend()[:4]]
     parts: list[RenderableType] = [
-        _header(status), Text(""), _gauges(status), _rates(now, before), Rule(style="dim"), *drawn.rows(),
-        *drawn.legend()[:4], Rule(style="dim"), views.peers(now.peers), Rule(style="dim"),
+        _header(status), Text(""), _gauges(status), _rates(now, before), *pool_map, Rule(style="dim"),
+        views.peers(now.peers), Rule(style="dim"),
     ]  # fmt: skip
     parts[1:1] = views.problem_lines(status["problems"])[:2]
-    used = len(drawn.rows()) + min(4, len(drawn.legend())) + len(now.peers) + 11 + 2 * len(status["problems"][:2])
+    used = len(pool_map) + len(now.peers) + 10 + 2 * len(status["problems"][:2])
     room = max(3, height - used - bool(status.get("ipv6")))
     lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("No events yet.", "dim")]
     for line in lines:
@@ -80,7 +83,8 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
 def _header(status: Object) -> Text:
     line = Text("ddhcp ", "bold")
     who = safe(status.get("name") or status["node_id"])
-    line.append(f"{who}  {status['pool']['network']}  up {duration(status['uptime_s'])}  ", "default")
+    pool = "IPv6 only" if views.is_ipv6_only(status) else status["pool"]["network"]
+    line.append(f"{who}  {pool}  up {duration(status['uptime_s'])}  ", "default")
     line.append(status["health"], views.HEALTH_STYLES.get(status["health"], ""))
     if status["learning"]:
         line.append("  learning", "yellow")
@@ -93,11 +97,13 @@ def _gauges(status: Object) -> RenderableType:
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
-    result.add_row(
-        text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
-        text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
-    )  # fmt: skip
-    families = {"leases": status["leases"]} | ({"IPv6": status["ipv6"]["leases"]} if status.get("ipv6") else {})
+    families = {"IPv6": status["ipv6"]["leases"]} if status.get("ipv6") else {}
+    if not views.is_ipv6_only(status):
+        families = {"leases": status["leases"]} | families
+        result.add_row(
+            text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
+            text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
+        )  # fmt: skip
     for name, leases in families.items():
         used = leases["leased"] + leases["offered"]
         result.add_row(

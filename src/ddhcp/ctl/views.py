@@ -75,7 +75,7 @@ def status(found: Object) -> RenderableType:
     if found.get("ipv6"):
         from . import views6
 
-        ipv4_only = () if found["addresses"]["subnets"] else ("pool", "blocks", "leases")
+        ipv4_only = ("pool", "blocks", "leases") if is_ipv6_only(found) else ()
         at = [name for name, _ in rows].index("peers")
         rows[:at] = [*(row for row in rows[:at] if row[0] not in ipv4_only), *views6.status(found["ipv6"])]
     if "redundancy" in found:
@@ -88,6 +88,11 @@ def status(found: Object) -> RenderableType:
         rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
         rows.append(("config", text(summary(found["config"]))))
     return Group(pairs(rows), *problem_lines(found["problems"]))
+
+
+def is_ipv6_only(status: Object) -> bool:
+    """Return whether a node has only IPv6 subnets, so that its IPv4 pool is a placeholder."""
+    return bool(status.get("ipv6")) and not status["addresses"]["subnets"]
 
 
 def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:

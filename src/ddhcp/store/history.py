@@ -93,6 +93,11 @@ class HistoryQuery:
     since: int = 0
     until: int = LATEST
 
+    @property
+    def is_of_ipv6(self) -> bool:
+        """Whether the subject is an IPv6 address, a prefix or a DUID."""
+        return isinstance(self.subject, Prefix) or (isinstance(self.subject, bytes) and len(self.subject) != MAC_SIZE)
+
     def matches(self, row: HistoryRow) -> bool:
         """Whether a period overlaps the span."""
         return row.began_at < self.until + 1 and (row.ended_at is None or row.ended_at >= self.since)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, ScopeNumber
+from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from ..ipv6.binding import Binding6, read_binding
 from ..ipv6.holder import around
 from ..ipv6.prefix import Prefix
@@ -53,6 +53,11 @@ class SlotInspection(Component):
             return True
         has_other_blocks = len(table.known) + len(table.free) > pool.block_count
         return has_other_blocks and any(self.is_slot_block(index) for index in table.known)
+
+    def is_used_by(self, node: NodeIdentity) -> bool:
+        """Return whether a peer has IPv6 subnets."""
+        peer = self._peers.get(node)
+        return peer is not None and peer.pool is not None and any(last >= FIRST_SLOT for _, last in peer.pool.spans)
 
     def totals(self) -> SlotTotals:
         """Count the blocks and leases of IPv6. Takes time for each known block, if there are any."""

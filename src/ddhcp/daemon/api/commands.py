@@ -442,7 +442,9 @@ class Api:
             raise RequestError(
                 f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01) nor a DUID"
             ) from None
-        return explain_address(self._node, self._pool, address, now, self._leases_of_node.row)
+        explained = explain_address(self._node, self._pool, address, now, self._leases_of_node.row)
+        lease = self._node.inspect.record(address) if has_ipv6 and address < FIRST_SLOT else None
+        return self._explainer6.with_holder(explained, lease.chaddr) if lease and lease.state == "leased" else explained
 
     def _reserved_device(self, name: str) -> bytes | None:
         """Return the MAC address reserved under ``name``, preferring one with a local lease."""

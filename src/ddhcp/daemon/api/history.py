@@ -79,6 +79,8 @@ class History:
 
         def merge(found: tuple[list[HistoryRow], Histories]) -> Deferred[Answer]:
             own, (reported, silent) = found
+            if query.is_of_ipv6:  # version 0.3 ignores such a query, and has nothing to add
+                silent = set(filter(self._node.inspect.slots.is_used_by, silent))
             by_node = {**reported, self._node.inspect.address: own}
             periods = combined(self._period(row, node) for node, rows in by_node.items() for row in rows)
             return self._close_ended(periods).map(lambda closed: self._answer(query, closed, silent))

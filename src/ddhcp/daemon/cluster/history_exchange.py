@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ...core.ipv6.holder import MAC_SIZE
 from ...core.pool import FIRST_SLOT
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
 from ..runtime.deferred import Deferred, settled
@@ -26,15 +25,12 @@ class HistoryExchange:
         """Ask peers for their history. Raises ValueError if too many queries are in progress."""
         found: dict[Address, list[HistoryRow]] = {}
         asked: set[Address] = set()
-        subject = query.subject
-        is_mac = isinstance(subject, bytes) and len(subject) == MAC_SIZE
-        ipv4_subject = subject if isinstance(subject, int) or (isinstance(subject, bytes) and is_mac) else None
 
         def request(peer: Address, number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, query, skip))
             # A peer that ignored the first attempt may be of version 0.3, which knows only the older request.
-            if peer in asked and not skip and ipv4_subject is not None:
-                self._send(peer, m.HistoryRequest(number, ipv4_subject, query.since * (query.since == query.until)))
+            if peer in asked and not skip and isinstance(query.subject, int | bytes) and not query.is_of_ipv6:
+                self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
             asked.add(peer)
 
         def accept(peer: Address, reply: m.PeriodsReply, skip: int, now: float) -> int:

@@ -111,12 +111,22 @@ class Explainer:
     def with_device(self, explained: Row, chaddr: bytes) -> Answer:
         """Add what DHCPv6 knows of a MAC address to its explanation for IPv4."""
         mac = chaddr[:MAC_SIZE]
-        clients = [each for each in self._slots.clients() if each[1].mac == mac]
+        clients = self._clients_with(mac)
         found = self._describe(clients, [host for host in self._node.reservations() if mac in host.hardware_addresses])
-        if clients and not explained["decisions"] and explained["lease"] is None:  # it speaks only DHCPv6
+        is_unseen_in_ipv4 = not explained["decisions"] and explained["lease"] is None
+        if is_unseen_in_ipv4 and (clients or not self._node.subnets.networks()):
             found["because"] += [each for each in explained["because"] if each not in explained["if_nowhere"]]
             return explained | found | {"if_nowhere": []}
         return explained | found | {"because": explained["because"] + found["because"]}
+
+    def with_holder(self, explained: Row, chaddr: bytes) -> Answer:
+        """Add the recent DHCPv6 messages of its client to the explanation of an IPv4 address."""
+        found = self._describe(self._clients_with(chaddr[:MAC_SIZE]), ())
+        because = explained["because"] + found["because"]
+        return explained | found | {"because": because} if found["decisions6"] else explained
+
+    def _clients_with(self, mac: bytes) -> list[tuple[bytes, Binding6]]:
+        return [each for each in self._slots.clients() if each[1].mac == mac]
 
     def called(self, name: str) -> Answer | None:
         """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""

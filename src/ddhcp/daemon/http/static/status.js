@@ -32,7 +32,9 @@ export async function refreshStatus() {
 function renderHeader(status) {
   const name = plain(status.name ?? status.address ?? status.node_id);
   setText("node", name);
-  setText("pool", status.pool.network);
+  const isIpv6Only = Boolean(status.ipv6) && !status.addresses.subnets; // the IPv4 pool is then a placeholder
+  setText("pool", isIpv6Only ? "IPv6 only" : status.pool.network);
+  document.body.classList.toggle("ipv6-only", isIpv6Only);
   document.title = `${status.health === "ok" ? "" : "⚠ "}ddhcp ${name}`;
   if (status.stopping || status.learning) setPill("health", "warning", status.stopping ? "stopping" : "learning");
   else setPill("health", status.health, status.health === "ok" ? "healthy" : status.health);
