@@ -30,10 +30,10 @@ def test_addresses_are_written_as_the_standard_library_does():
 
 def test_each_slot_of_many_subnets_stands_for_an_address_that_maps_back_to_it():
     rng, subnets = random.Random(2), []
-    for number in range(300):
+    for number in range(1000):
         network = prefix(f"2001:db8:{number + 1:x}::/64")
         ranges = (addresses(f"2001:db8:{number + 1:x}::100", f"2001:db8:{number + 1:x}::1ff"),) if number % 2 else ()
-        pool = PrefixPool(Prefix(address("2001:db9::") + (number << 80), 48), rng.choice([56, 60, 64]))
+        pool = PrefixPool(Prefix(address("2001:db9::") + (number << 80), 48), rng.choice([56, 60, 64, 64]))
         subnets.append(Subnet6(network, ranges=ranges, prefix_pools=(pool,)))
     slots = Policy(subnets6=tuple(subnets)).slots
     for run in slots.runs:

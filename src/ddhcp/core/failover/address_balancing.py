@@ -122,7 +122,7 @@ class AddressBalancer(Component):
         unbalanced = [peer for peer in partners if self._balanced.get((scope, peer.address)) != total]
         if not unbalanced:
             return
-        shares, claimable = self._unclaimed(scope, now)
+        shares, claimable = self._unclaimed(scope, unbalanced, now)
         for peer in unbalanced:
             self._balanced.pop((scope, peer.address), None)
             ours = leases.free_in_scope(scope) + shares.get(self._context.address, 0)
@@ -166,8 +166,13 @@ class AddressBalancer(Component):
                     return passed
         return passed
 
-    def _unclaimed(self, scope: ScopeNumber, now: float) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
-        """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's."""
+    def _unclaimed(
+        self, scope: ScopeNumber, partners: list[Peer], now: float
+    ) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
+        """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's.
+
+        The count stops once all ``partners`` have plenty.
+        """
         plan = self._leases.plan
         extents = plan.blocks_of(scope)
         weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS
@@ -181,4 +186,6 @@ class AddressBalancer(Component):
                 shares[node] = shares.get(node, 0) + weight * len(plan.dynamic_addresses(index))
                 if node == self._context.address:
                     claimable.append(index)
+                elif all(shares.get(peer.address, 0) >= PLENTY for peer in partners):
+                    break
         return shares, claimable

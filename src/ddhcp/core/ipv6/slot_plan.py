@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -26,10 +27,11 @@ MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
 NO_SUBNET: Final = -1
 # RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
 _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))
-# Where slots coincide, the lower rank has them, and within a rank the shorter run.
+# Where slots coincide, the lower rank has them, and within a rank the smaller pool.
 _RESERVED: Final = 0
 _OF_CLASS: Final = 1
 _ORDINARY: Final = 2
+_HEAD: Final = 1024  # slots of each run that are placed before the rest of its rank, so that no pool is left empty
 
 
 @dataclass(slots=True, frozen=True)
@@ -93,10 +95,11 @@ class SlotPlan:
         self._place(wanted)
         if outside := self._reserved_runs(policy):
             self._place([*outside, *wanted])
-        self.dynamic: list[list[Span]] = [[] for _ in self.pools]
+        dynamic: list[list[Span]] = [[] for _ in self.pools]
         for run in self._runs:
             if run.rank != _RESERVED:
-                self.dynamic[run.pool].append((run.first, run.last))
+                dynamic[run.pool].append((run.first, run.last))
+        self.dynamic = [list(merge_spans(spans)) for spans in dynamic]
         self.spans = merge_spans([(run.first, run.last) for run in self._runs])
 
     @property
@@ -183,7 +186,13 @@ class SlotPlan:
         """Keep the runs, each without the slots of those that precede it."""
         runs: list[Run] = []
         firsts: list[int] = []
-        for run in sorted(wanted, key=lambda x: (x.rank, x.last - x.first, x.base, x.length)):
+        sizes: Counter[int] = Counter()
+        for run in wanted:
+            sizes[run.pool] += run.last - run.first + 1
+        heads = [run.part(run.first, min(run.last, run.first + _HEAD - 1)) for run in wanted]
+        tails = [run.part(run.first + _HEAD, run.last) for run in wanted if run.last - run.first >= _HEAD]
+        ordered = [x for part in (heads, tails) for x in sorted(part, key=lambda x: (sizes[x.pool], x.base))]
+        for run in sorted(ordered, key=lambda x: x.rank):
             near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
             for first, last in AddressSet([(x.first, x.last) for x in near]).gaps(run.first, run.last):
                 at = bisect_right(firsts, first)
