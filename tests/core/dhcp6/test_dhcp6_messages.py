@@ -248,8 +248,9 @@ def test_hooks_and_log_events_of_ipv4_do_not_meet_ipv6():
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_separate_reservations_of_one_mac_do_not_shadow_each_other(order):
-    hosts = Reservation((mac(1),), address=0x0A000090), Reservation((mac(1),), prefix6=prefix("2001:db8:7::/48"))
+@pytest.mark.parametrize("by", [{"hardware_addresses": (mac(1),)}, {"duids": (b"\0\4" + (1).to_bytes(16, "big"),)}])
+def test_separate_reservations_of_one_host_do_not_shadow_each_other(order, by):
+    hosts = Reservation((mac(1),), address=0x0A000090), Reservation(prefix6=prefix("2001:db8:7::/48"), **by)
     lan = server(reservations=hosts[::order], subnets=(Subnet(Network(0x0A000000, 24)),))
     assert lan.client().boot()[1] == "2001:db8:7::/48"
     assert lan.boot(1)
