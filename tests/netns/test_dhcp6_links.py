@@ -169,6 +169,15 @@ def test_the_core_follows_the_interface(site: Site, driver: Driver) -> None:
     assert "disable_ipv6=0" in driver.links.status().down["lan0"]
 
 
+@pytest.mark.parametrize("address", ["::", "2001:db8:1::1"])
+def test_a_local_name_server_is_reported(site: Site, driver: Driver, address: str) -> None:
+    with site.udp(SERVER, address, 53):
+        driver.step()
+    driver.step()
+    links = [event.link for event in driver.fed if isinstance(event, e.ClientLink6Up)]
+    assert [link.answers_at for link in links] == [(), (number("2001:db8:1::1"),), ()]
+
+
 def test_a_taken_port_is_explained_and_retried(site: Site, driver: Driver) -> None:
     driver.links.refresh({}, 0.0)
     with site.udp(SERVER, port=547):
@@ -258,7 +267,10 @@ class Router:
 
     def lease(self, text: str, hop: str, state: str = "leased", *, is_relayed: bool = False) -> StoredLease:
         leased, identity = prefix(text), ia_identity(25, 1, text.encode())
-        fields = leased_field(leased.first, leased.length) + client_fields(b"", number(hop), is_relayed, b"", b"")
+        network = number(f"2001:db8:{text[9]}::")
+        fields = leased_field(leased.first, leased.length) + client_fields(
+            b"", number(hop), is_relayed, b"", b"", network
+        )
         row = StoredLease(slot_of(leased.first, leased.length), identity, ia_chaddr(identity), state, 1000.0)
         row.relay_info = fields
         self.rows[row.address] = row
@@ -293,6 +305,10 @@ def test_routes_follow_the_lease_table(site: Site, router: Router) -> None:
     router.lease(third, "2001:db8:3::1", is_relayed=True)
     router.lease("2001:db8:3000:100::/56", "fe80::1")  # a partner's client, on a link that this host lacks
     router.lease("2001:db8:1::5/128", "fe80::1")
+    reserved = "2001:db8:2f00::/48"  # outside all pools
+    router.lease(reserved, "fe80::3")
+    assert router.installed()[reserved] == ("fe80::3", "lan1")
+    router.lease(reserved, "fe80::3", "expired")
     wanted = {first: ("fe80::1", "lan0"), second: ("fe80::1", "lan1"), third: ("2001:db8:2::9", "lan1")}
     assert router.installed() == wanted
     released = router.lease(second, "fe80::2")

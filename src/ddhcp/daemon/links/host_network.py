@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import ipaddress
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from ...core.events import Surroundings
@@ -42,8 +42,20 @@ def default_gateway(index: int) -> int:
 
 def is_name_server(address: int, tables: tuple[Path, ...] = SOCKET_TABLES) -> bool:
     """Return whether a local DNS server listens on ``address``."""
-    here = f"{int.from_bytes(address.to_bytes(4, 'big'), sys.byteorder):08X}"  # host byte order
+    here = _in_host_order(address, 4)
     return any(bound in (here, "0" * 8, "0" * 32) for table in tables for bound in _bound_to(table, _DOMAIN_PORT))
+
+
+def name_server_addresses6(own: Iterable[int], table: Path = SOCKET_TABLES[1]) -> tuple[int, ...]:
+    """Return those of this host's IPv6 addresses on which a DNS server listens."""
+    bound = set(_bound_to(table, _DOMAIN_PORT))
+    return tuple(address for address in own if "0" * 32 in bound or _in_host_order(address, 16) in bound)
+
+
+def _in_host_order(address: int, size: int) -> str:
+    """Format an address as /proc/net does: in words of four bytes."""
+    packed = address.to_bytes(size, "big")
+    return "".join(f"{int.from_bytes(packed[at : at + 4], sys.byteorder):08X}" for at in range(0, size, 4))
 
 
 def _bound_to(table: Path, port: int) -> Iterator[str]:

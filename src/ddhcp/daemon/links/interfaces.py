@@ -31,6 +31,7 @@ _IFLA_LINK, _IFLA_LINKINFO, _IFLA_LINK_NETNSID, _IFLA_INFO_KIND = 5, 18, 37, 1
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_FLAGS = 1, 2, 8
 _IFF_UP = 0x1
 _IFF_RUNNING = 0x40
+_IFA_F_TEMPORARY = 0x01
 _IFA_F_NODAD = 0x02
 _IFA_F_DADFAILED = 0x08
 _IFA_F_TENTATIVE = 0x40
@@ -56,7 +57,7 @@ class Interface:
 
     The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. ``link_locals``:
     the usable IPv6 link-local addresses (16 bytes). ``link_local``: the interface's own among them, once it is usable.
-    ``ipv6``: its other IPv6 addresses with their prefix lengths, also tentative ones.
+    ``ipv6``: its other IPv6 addresses with their prefix lengths, also tentative ones, but no temporary ones.
     """
 
     name: str
@@ -167,7 +168,7 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses, dict[byte
         elif family == socket.AF_INET6 and not flags & _IFA_F_DADFAILED:
             if address.startswith(LINK_LOCAL):
                 link_locals[address] = flags
-            else:
+            elif not flags & _IFA_F_TEMPORARY:
                 ipv6.append((int.from_bytes(address, "big"), prefix_len))
     return ipv4, link_locals, ipv6
 

@@ -358,7 +358,8 @@ class Links:
         if self.prefix_routes is not None:
             self.prefix_routes.follow([each for each in interfaces.values() if each is not None], now)
         if all(are_up):
-            self._rescan_at = now + DETECT_DEFAULTS_S if self._detect_defaults and self._clients else math.inf
+            has_defaults = self._links6 is not None or bool(self._detect_defaults and self._clients)
+            self._rescan_at = now + DETECT_DEFAULTS_S if has_defaults else math.inf
 
     def _refresh_dhcp6(self, interfaces: dict[str, Interface | None], now: float) -> bool:
         if self._policy().subnets6:

@@ -21,6 +21,7 @@ from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
 from ..client_link import BATCH
 from ..dhcp6_status import Dhcp6Status
+from ..host_network import name_server_addresses6
 from ..interfaces import Interface, get_interface
 from ..ipv6 import diagnose_link_local
 from ..link_states import UP, LinkStates, interface_fault
@@ -244,7 +245,8 @@ class Links6:
 
     def _report(self, interface: Interface, now: float) -> None:
         link_local = int.from_bytes(interface.link_local or b"", "big")
-        link = e.ClientLink6(interface.name, interface.mac or bytes(6), link_local, interface.ipv6)
+        answers_at = name_server_addresses6(address for address, _ in interface.ipv6)
+        link = e.ClientLink6(interface.name, interface.mac or bytes(6), link_local, interface.ipv6, answers_at)
         if self._reported.get(link.name) != link:
             self._reported[link.name] = link
             self._feed(e.ClientLink6Up(link), now)

@@ -17,7 +17,6 @@ from typing import Final
 from ....core import effects as f
 from ....core.ipv6.binding import Binding6, read_binding
 from ....core.ipv6.prefix import lease_text
-from ....core.ipv6.slot_plan import NO_SUBNET
 from ....core.ipv6.slots import slot_of
 from ....core.policy import Policy
 from ....core.pool import FIRST_SLOT
@@ -190,23 +189,18 @@ class PrefixRoutes:
             if address not in self._relay_hops:
                 self._relay_hops[address] = self._table.hop_towards(address)
             return self._relay_hops[address]
-        subnet = self._subnet_of(binding)
-        if subnet != NO_SUBNET and not binding.is_relayed:
-            return Hop(address, self._link_of[subnet]) if subnet in self._link_of else None
+        plan = self._policy().slots
+        subnet = None if plan is None else plan.subnet_at(binding.network)
+        if subnet is not None and subnet in self._link_of:
+            return Hop(address, self._link_of[subnet])
         before = self._installed.get((binding.address, binding.length))
         if before is not None and before.address == address:
-            return before  # its subnet has left the policy
+            return before  # its subnet has left the link or the policy, but the lease runs on
+        if not binding.is_relayed or not self._links:
+            return None
         if len(self._own_links) > 1:
-            raise OSError("the link of its next hop is unknown; let its relay agent send from a global address")
-        return Hop(address, self._links[0]) if self._links else None
-
-    def _subnet_of(self, binding: Binding6) -> int:
-        plan = self._policy().slots
-        if plan is None:
-            return NO_SUBNET
-        slot = plan.slot_of(binding.address, binding.length)
-        run = None if slot is None else plan.run_at(slot)
-        return NO_SUBNET if run is None else plan.pools[run.pool].subnet
+            raise OSError("the link of its relay agent is unknown; let that send to a global address")
+        return Hop(address, self._links[0])
 
 
 def _describe(error: OSError) -> str:

@@ -20,5 +20,5 @@ def subnets_on(policy: Policy, interface: Interface) -> set[int]:
     return {
         number
         for number, subnet in enumerate(policy.subnets6)
-        if subnet.interface == interface.name or (number in addressed and not subnet.interface)
+        if number in addressed or subnet.interface == interface.name
     }
