@@ -71,7 +71,8 @@ def start_relays(site: Site, dnsmasq: int) -> None:
         site.plug(machine, 0, f"2001:db8:1::{machine + 1:x}/64")
         site.plug(machine, link, f"2001:db8:{link + 1}::1/64")
         site.run(machine, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding")
-        wait(lambda at=machine: site.run(at, "ip -6 address show scope link up").count("fe80::ff:") == 2, "the links")
+        site.wait_for_link(machine)
+        site.wait_for_link(machine, link)
         for server in SERVERS:
             site.run(server, f"ip route add 2001:db8:{link + 1}::/64 via 2001:db8:1::{machine + 1:x}")
     site.start(ROUTER, "exec dhcrelay -6 -d --no-pid -I -l lan1 -u lan0")
@@ -217,12 +218,37 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     assert "internal-error" not in node.read_log()
 
 
+@pytest.mark.parametrize("site", [3], indirect=True)
+def test_a_server_without_ipv6_subnets_loads_no_dhcpv6_until_a_peer_shares_one(site: Site, tmp_path: Path) -> None:
+    key, file = tmp_path / "key", tmp_path / "ddhcp.toml"
+    key.write_text("5a" * 32)
+    key.chmod(0o600)
+    file.write_text('client-interfaces = ["lan0"]\nipv6-only-interfaces = ["lan0"]\n')
+    report = "import atexit, sys; atexit.register(lambda: print('modules', *sys.modules))"
+    arguments = ("-F", str(file), "--key-file", str(key), "-t", "2", "--store", "memory")
+    for server in SERVERS:
+        site.plug(server, 0, f"2001:db8:1::{server + 1}/64")
+    first = site.mesh.start(0, *arguments, setup=report)
+    wait(first.is_responding, "the daemon")
+    assert (dhcp6_sockets(site, 0), first.stop()) == (0, 0)
+    assert "ddhcp.daemon.loop" in first.read_log()
+    assert not re.findall(r"ddhcp\S*\.(?:dhcp6|slot_plan)\b", first.read_log())
+
+    first, second = (site.mesh.start(server, *arguments) for server in SERVERS)
+    wait(lambda: all("peer-up" in node.read_log() for node in (first, second)), "both servers")
+    (tmp_path / "shared.toml").write_text(subnet(1))
+    ctl = [str(Path(sys.executable).with_name("ddhcpctl")), "-C", str(first.socket)]
+    subprocess.run([*ctl, "config", "apply", str(tmp_path / "shared.toml")], check=True)
+    wait(lambda: "dhcp6-link-up" in second.read_log(), "DHCPv6 at the peer")
+    bound(Client(site, 2, 0, "dhclient"))
+
+
 @pytest.mark.parametrize("site", [1], indirect=True)
 def test_what_prevents_the_start_is_said_in_one_line(site: Site, tmp_path: Path) -> None:
     file = tmp_path / "ddhcp.toml"
     file.write_text(ROUTING + subnet(1))
     site.plug(0, 0, "2001:db8:1::1/64")
-    wait(lambda: link_local(0) in site.run(0, "ip address show lan0 -tentative"), "the link")
+    site.wait_for_link(0)
     command = [sys.executable, "-c", MAIN, "-F", str(file), "--store", "memory", "-C", str(tmp_path / "socket")]
 
     def error(*wrapper: str) -> str:

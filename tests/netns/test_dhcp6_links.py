@@ -9,7 +9,7 @@ import socket
 import struct
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from ipaddress import IPv6Address, IPv6Network
 from pathlib import Path
 
@@ -77,7 +77,7 @@ class Driver:
 
     def hear(self, sock: socket.socket, data: bytes, *to: object) -> e.Dhcp6Received:
         self.fed.clear()
-        self.wait(lambda: _try_to_send(sock, data, to), "a source address")
+        sock.sendto(data, to)
         self.wait(lambda: any(isinstance(event, e.Dhcp6Received) for event in self.fed), "the message")
         return next(event for event in self.fed if isinstance(event, e.Dhcp6Received))
 
@@ -91,19 +91,14 @@ class Driver:
         return source[0], source[1]
 
 
-def _try_to_send(sock: socket.socket, data: bytes, to: tuple[object, ...]) -> bool:
-    with suppress(OSError):
-        return bool(sock.sendto(data, to))
-    return False
-
-
 @pytest.fixture
 def site(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[Site]:
     with open_site(make_mesh(3), tmp_path) as made:
-        for machine in (SERVER, CLIENT, OTHER):
-            made.plug(machine, 0, f"2001:db8:1::{machine + 1}/64")
-        for machine in (SERVER, CLIENT):
-            made.plug(machine, 1, f"2001:db8:2::{machine + 1}/64")
+        ports = (SERVER, 0), (CLIENT, 0), (OTHER, 0), (SERVER, 1), (CLIENT, 1)
+        for machine, link in ports:
+            made.plug(machine, link, f"2001:db8:{link + 1}::{machine + 1}/64")
+        for port in ports:
+            made.wait_for_link(*port)
         yield made
 
 
@@ -139,7 +134,6 @@ def test_a_relay_is_answered_from_the_address_that_it_asked(site: Site, driver: 
 
 def test_replies_follow_an_asymmetric_route(site: Site, driver: Driver) -> None:
     driver.policy = Policy(subnets6=POLICY.subnets6, relay_interfaces=("lan0",))
-    wait_until(lambda: get_interface("lan1").link_local, PATIENCE_S, "the second link")
     with site.udp(CLIENT) as sock:
         source = IPv6Address("2001:db8:2::2").packed + struct.pack("@i", site.index(CLIENT))
         control = [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source)]
@@ -214,7 +208,7 @@ def advertise(site: Site, machine: int, flags: int) -> None:
     with kernel.entered(site.namespace(machine)), socket.socket(socket.AF_INET6, socket.SOCK_RAW, 58) as sock:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
         message, to = bytes((134, 0, 0, 0, 0, flags)) + bytes(10), ("ff02::1", 0, 0, site.index(machine))
-        wait_until(lambda: _try_to_send(sock, message, to), PATIENCE_S, "a source address")
+        sock.sendto(message, to)
 
 
 @pytest.mark.parametrize(("router", "flags"), [(OTHER, 0x80), (SERVER, 0x40)])
@@ -290,7 +284,6 @@ class Router:
 @pytest.fixture
 def router(site: Site) -> Iterator[Router]:
     with kernel.entered(site.namespace(SERVER)):
-        wait_until(lambda: all(get_interface(x).link_local for x in ("lan0", "lan1")), PATIENCE_S, "links")
         made = Router(site)
         with closing(made.routes):
             made.follow()

@@ -14,6 +14,7 @@ from pathlib import Path
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import enter_realm
+from ddhcp.testbed.waiting import wait_until
 
 
 def mac(machine: int, link: int = 0) -> str:
@@ -41,14 +42,24 @@ class Site:
             ["sh", "-ec", script], preexec_fn=enter, check=True, stdout=subprocess.PIPE
         ).stdout.decode()
 
-    def plug(self, machine: int, link: int = 0, address: str = "", *, detects_duplicates: bool = False) -> None:
+    def plug(self, machine: int, link: int = 0, address: str = "") -> None:
         port, name, namespace = f"port{machine}-{link}", f"lan{link}", layout.node_namespace(machine)
         script = f"ip link add {port} type veth peer name {name} address {mac(machine, link)} netns {namespace}\n"
         script += f"ip link set {port} master {layout.realm_bridge(link)} up"
         subprocess.run(["sh", "-ec", script], check=True)
         script = f"ip link set {layout.CLIENT_INTERFACE} down; cd /proc/sys/net/ipv6/conf/{name}\n"
-        script += f"echo {detects_duplicates:d} > accept_dad; echo 1 > keep_addr_on_down; ip link set {name} up\n"
+        script += f"echo 0 > accept_dad; echo 1 > keep_addr_on_down; ip link set {name} up\n"
         self.run(machine, script + (f"ip address add {address} dev {name}" if address else ""))
+
+    def wait_for_link(self, machine: int, link: int = 0) -> None:
+        """Wait until an interface has usable addresses and its bridge port forwards."""
+
+        def is_ready() -> bool:
+            port = subprocess.check_output(["ip", "-details", "link", "show", f"port{machine}-{link}"], text=True)
+            addresses = self.run(machine, f"ip -6 address show lan{link}")
+            return "state forwarding" in port and "fe80::" in addresses and "tentative" not in addresses
+
+        wait_until(is_ready, 60, f"link {link} of machine {machine}")
 
     def start(self, machine: int, script: str) -> Path:
         """Run a program until the test ends, in a directory of its own. Returns that; it has the file ``output``."""

@@ -346,7 +346,7 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
         raise StartError(f"there is no interface {names[0]!r}; {_existing_interfaces_hint()}")
     raise StartError(
         f"client interface {names[0]} has no IPv4 address, which clients need to reach the server; "
-        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]}"
+        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]} (or list it in ipv6-only-interfaces)"
     )
 
 

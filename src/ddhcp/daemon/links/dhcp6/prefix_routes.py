@@ -30,8 +30,10 @@ from .subnets import is_link_local, subnets_on
 AT_ONCE: Final = 128  # prefixes looked at between two batches of client messages
 # A comparison restores the routes that another program has removed. With many routes it is rarer, to bound its cost.
 COMPARE_EVERY_S: Final = 30.0
-COMPARE_EVERY_S_PER_ROUTE: Final = 0.002
-SOONER_AFTER_CHANGE: Final = 30  # times, when an interface or the policy has changed
+COMPARE_EVERY_S_PER_ROUTE: Final = 0.005
+# The shortest interval, for changes of an interface or the policy.
+REST_S: Final = 1.0
+REST_S_PER_ROUTE: Final = 0.0005
 _HELD: Final = ("leased", "kept")
 
 
@@ -104,7 +106,7 @@ class PrefixRoutes:
             if interface.is_up:
                 self._links.append(interface.index)
                 self._link_of = dict.fromkeys(subnets_on(policy, interface), interface.index) | self._link_of
-        self._compare_at = max(now, self._compared_at + self._interval_s() / SOONER_AFTER_CHANGE)
+        self._compare_at = max(now, self._compared_at + max(REST_S, REST_S_PER_ROUTE * len(self._held)))
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due."""
@@ -131,11 +133,9 @@ class PrefixRoutes:
         """Release the netlink socket."""
         self._table.close()
 
-    def _interval_s(self) -> float:
-        return max(COMPARE_EVERY_S, COMPARE_EVERY_S_PER_ROUTE * len(self._held))
-
     def _compare(self, now: float) -> None:
-        self._compared_at, self._compare_at = now, now + self._interval_s()
+        self._compared_at = now
+        self._compare_at = now + max(COMPARE_EVERY_S, COMPARE_EVERY_S_PER_ROUTE * len(self._held))
         self._relay_hops.clear()
         self._failed.pop(None, None)
         try:
