@@ -155,14 +155,14 @@ sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --job
 
 build/kea.stamp: tools/debian-root
 	@echo "Unpacking Debian 13's Kea"
-	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-admin
+	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-dhcp6-server
 	@touch $@
 
 bench: compiled build/kea.stamp ## benchmark ddhcp against other DHCP servers (as root)
 	@tools/unpack bench
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
-performance: venv-dev ## write the results of the latest `make bench` into docs/performance.md
+performance: venv-dev ## write the results of the latest `make bench` into docs/performance.md and README.md
 	@$(BIN)/python -m bench.document
 
 KILLS ?= 1000

@@ -7,7 +7,7 @@ import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from bench.clients import NS_PER_S, Clients
+from bench.clients import NS_PER_S, Crowd
 from bench.frames import ACK, NAK, OFFER
 from bench.statistics import quantile_ms
 
@@ -47,7 +47,7 @@ class Avalanche:
 class OpenLoop:
     """A load generator that starts clients at random times, however fast the server replies."""
 
-    def __init__(self, clients: Clients, rng: random.Random) -> None:
+    def __init__(self, clients: Crowd, rng: random.Random) -> None:
         self._clients = clients
         self._rng = rng
         self._due_ns: dict[int, int] = {}  # next transmission by unbound client; other queue entries are stale

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
@@ -21,7 +22,17 @@ from bench.frames import (
 NS_PER_S = 1_000_000_000
 
 
-class Link(Protocol):
+class Transport(Protocol):
+    """Carries the prepared messages of the load generator's clients."""
+
+    def send(self, numbers: Sequence[int]) -> None:
+        """Send the prepared messages of the clients with these numbers."""
+
+    def receive(self, wait_s: float) -> int:
+        """Wait up to ``wait_s`` for replies, and return the number received."""
+
+
+class Link(Transport, Protocol):
     """The load generator's frame transport; see :class:`bench.packet_socket.BatchLink`."""
 
     @property
@@ -32,30 +43,75 @@ class Link(Protocol):
     def starts(self) -> Sequence[int]:
         """The offset of each frame in the receive buffer."""
 
-    def send(self, numbers: Sequence[int]) -> None:
-        """Send the prepared frames of the clients with these numbers."""
-
-    def receive(self, wait_s: float) -> int:
-        """Wait up to ``wait_s`` for frames, and return the number received."""
-
     def length(self, index: int) -> int:
         """Return the length of a received frame in bytes."""
 
 
-class Clients:
-    """The load generator's DHCP clients. Each renews with the server whose offer it accepted.
+class Crowd(ABC):
+    """The load generator's clients of either DHCP version. Messages have the names and types of DHCPv4.
 
     ``clock`` returns nanoseconds. ``addresses``: each client's address, or 0. ``requesting``: whether each has accepted
     an offer. ``foreign``: the number of replies that match no transaction.
     """
 
-    def __init__(self, link: Link, frames: ClientFrames, clock: Callable[[], int] = time.perf_counter_ns) -> None:
-        self.link = link
+    link: Transport
+
+    def __init__(self, count: int, clock: Callable[[], int]) -> None:
         self.clock = clock
-        self.count = frames.count
-        self.addresses = [0] * frames.count
-        self.requesting = bytearray(frames.count)
+        self.count = count
+        self.addresses = [0] * count
+        self.requesting = bytearray(count)
         self.foreign = 0
+
+    @abstractmethod
+    def discover(self, client: int) -> None:
+        """Prepare a DISCOVER with a new transaction ID as the client's next message."""
+
+    @abstractmethod
+    def choose(self, client: int, address: int) -> None:
+        """Prepare a REQUEST for the offered ``address`` as the client's next message."""
+
+    @abstractmethod
+    def renew(self, client: int) -> None:
+        """Prepare a renewal as a bound client's next message. Call :meth:`begin_exchange` before each transmission."""
+
+    @abstractmethod
+    def begin_exchange(self, client: int) -> None:
+        """Give the client's next message a new transaction ID."""
+
+    @abstractmethod
+    def replies(self, count: int) -> list[tuple[int, int, int]]:
+        """Parse ``count`` received messages; return (client, type, address) for those that match a transaction."""
+
+    def duplicates(self) -> int:
+        """Return the number of duplicate address assignments."""
+        held = [address for address in self.addresses if address]
+        return len(held) - len(set(held))
+
+    def bound_clients(self, clients: Iterable[int]) -> list[int]:
+        """Return the clients that have a lease."""
+        return [client for client in clients if self.addresses[client]]
+
+    def probe(self, client: int, timeout_s: float) -> bool:
+        """Send DISCOVERs, and return whether any server makes an offer within ``timeout_s``."""
+        give_up_ns = self.clock() + int(timeout_s * NS_PER_S)
+        while (left_ns := give_up_ns - self.clock()) > 0:
+            self.discover(client)
+            self.link.send([client])
+            count = self.link.receive(min(0.2, left_ns / NS_PER_S))
+            if any(who == client and kind == OFFER for who, kind, _ in self.replies(count)):
+                return True
+        return False
+
+
+class Clients(Crowd):
+    """The load generator's DHCPv4 clients. Each renews with the server whose offer it accepted."""
+
+    link: Link
+
+    def __init__(self, link: Link, frames: ClientFrames, clock: Callable[[], int] = time.perf_counter_ns) -> None:
+        super().__init__(frames.count, clock)
+        self.link = link
         self._frames = frames
         self._xids = [-1] * frames.count
         self._tag = 0
@@ -103,26 +159,6 @@ class Clients:
             else:
                 self.foreign += 1
         return found
-
-    def duplicates(self) -> int:
-        """Return the number of duplicate address assignments."""
-        held = [address for address in self.addresses if address]
-        return len(held) - len(set(held))
-
-    def bound_clients(self, clients: Iterable[int]) -> list[int]:
-        """Return the clients that have a lease."""
-        return [client for client in clients if self.addresses[client]]
-
-    def probe(self, client: int, timeout_s: float) -> bool:
-        """Send DISCOVERs, and return whether any server makes an offer within ``timeout_s``."""
-        give_up_ns = self.clock() + int(timeout_s * NS_PER_S)
-        while (left_ns := give_up_ns - self.clock()) > 0:
-            self.discover(client)
-            self.link.send([client])
-            count = self.link.receive(min(0.2, left_ns / NS_PER_S))
-            if any(who == client and kind == OFFER for who, kind, _ in self.replies(count)):
-                return True
-        return False
 
     def server_of(self, client: int) -> int:
         """Return the identifier of the client's server, 0 if it holds no address."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from bench.clients import NS_PER_S, Clients
+from bench.clients import NS_PER_S, Crowd
 from bench.frames import ACK, NAK, OFFER
 from bench.statistics import quantile_ms
 
@@ -57,9 +58,16 @@ class Outcome:
 
 
 class ClosedLoop:
-    """A load generator with ``window`` exchanges in flight. ``server_cpu_s`` returns the server's total CPU time."""
+    """A load generator with ``window`` exchanges in flight.
 
-    def __init__(self, clients: Clients, window: int, server_cpu_s: Callable[[], float | None] = lambda: None) -> None:
+    ``server_cpu_s`` returns the server's total CPU time. After ``limit_s``, a phase begins no more exchanges.
+    """
+
+    def __init__(
+        self, clients: Crowd, window: int, server_cpu_s: Callable[[], float | None] = lambda: None,
+        limit_s: float = math.inf,
+    ) -> None:  # fmt: skip
+        self._limit_ns = limit_s * NS_PER_S
         self._clients = clients
         self._window = window
         self._server_cpu_s = server_cpu_s
@@ -124,6 +132,8 @@ class ClosedLoop:
             if now >= check_at:
                 check_at = now + _CHECK_NS
                 out += self._retransmissions(in_flight, tries, now, again, outcome)
+                if now - start_ns >= self._limit_ns:
+                    end = position
         outcome.failed += len(in_flight) + end - position
         outcome.seconds = (clock() - start_ns) / NS_PER_S
         outcome.generator_cpu_s = time.process_time() - cpu_s

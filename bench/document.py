@@ -1,4 +1,4 @@
-"""Write benchmark results into the marked sections of docs/performance.md.
+"""Write benchmark results into the marked sections of docs/performance.md and README.md.
 
 Usage: python -m bench.document [build/bench.json]
 """
@@ -7,28 +7,24 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Mapping, Sequence
+import textwrap
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bench.headline import BURST, CLIENTS, WINDOW
-from bench.statistics import ratio
+from bench.machine import describe
+from bench.network import ROOT
+from bench.scenarios import DDHCP, DNS, PAIR, PROGRAM_TITLES, SCENARIOS, SINGLE, Scenario
+from bench.statistics import Spread, ratios, spread
 
-ROOT = Path(__file__).parent.parent
-DOCUMENT = ROOT / "docs" / "performance.md"
+PAGES = (ROOT / "docs/performance.md", ROOT / "README.md")
+RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
-OURS, FEW, PURE, KEA, CLASSIC = "ddhcp", "ddhcp-few", "ddhcp-py", "kea-2", "classic"
-NAMES = {
-    OURS: "ddhcp, compiled",
-    PURE: "ddhcp, pure Python",
-    KEA: "Kea, 2 threads, no sync",
-    "kea-1": "Kea, 1 thread, no sync",
-    "isc-dhcpd": "ISC dhcpd, no ping, sync for each ACK",
-    "dnsmasq": "dnsmasq, no ping",
-    FEW: "ddhcp, compiled, as few clients as below",
-    CLASSIC: "classic ddhcpd, no store",
-}
-_FLAT_FIGURES = ("new_us", "new_mean_us", "renew_us")
+MIN_RUNS = 3  # fewer say nothing about the spread
+NOT_MEASURED = "not measured"
+_WIDTH = 120
+_DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
+_ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 Results = Mapping[str, Any]
 
@@ -37,208 +33,206 @@ def fill(text: str, results: Results) -> str:
     """Insert benchmark results into a page's marked sections. Raises ValueError if an end marker is missing."""
     for name, make in SECTIONS.items():
         mark = MARK.format(name)
-        if mark not in text or not results.get(_SOURCES[name]):
+        if mark not in text:
             continue
         before, rest = text.split(mark, 1)
         if END not in rest:
             raise ValueError(f"{mark} has no {END}")
-        after = rest.split(END, 1)[1]
-        text = f"{before}{mark}\n\n{make(results)}\n\n{END}{after}"
+        text = f"{before}{mark}\n\n{make(results)}\n\n{END}{rest.split(END, 1)[1]}"
     return text
 
 
-def table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Format a Markdown table."""
-    lines = [heads, ["---"] * len(heads), *rows]
-    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+def report(results: Results) -> str:
+    """Return all sections, for the terminal."""
+    return "\n\n".join(make(results) for make in SECTIONS.values())
 
 
-def _hardware(results: Results) -> str:
-    found = results["machine"]
-    return (
-        f"Version {found['version']} on {found['cores']} cores ({found['processor']}, Linux {found['kernel']}, "
-        f"Python {found['python']}, {found['memory_mb'] // 1000} GB), shared with the load generator. A small synced "
-        f"write took {found['sync_p50_ms']:.1f} ms. The run took {found['taken_s'] / 60:.1f} minutes."
-    )
+def _table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "\n".join(f"| {' | '.join(line)} |" for line in (heads, ["---"] * len(heads), *rows))
 
 
-def _machine(results: Results) -> str:
-    settings = results["settings"]
-    return (
-        f"{_hardware(results)} {settings['clients']:,} clients, {settings['window']} in flight, medians of "
-        f"{settings['runs']} runs; one avalanche of {settings['avalanche']:,} clients within {settings['within']:g} s."
-    )
+def _paragraph(text: str) -> str:
+    return textwrap.fill(text, _WIDTH, break_on_hyphens=False)
 
 
-def headline_table(found: Results) -> str:
-    """Format the comparison of ddhcp and Kea with default settings as Markdown."""
-    rows = [
-        [
-            title, _number(row["burst"]["slowest_ms"]), _number(row["acquire"]["per_s"]),
-            _number(row["acquire"]["server_cpu_us"]), _number(row["renew"]["per_s"]), _number(row["repeat"]["per_s"]),
-            _number(sum(row[phase]["retries"] for phase in ("burst", "acquire", "renew", "repeat"))),
-        ]
-        for title, row in found["rows"].items()
-    ]  # fmt: skip
-    heads = ["", f"{BURST} at once: slowest, ms", "new clients /s", "CPU µs each", "first renewals /s"]
-    heads += ["repeated renewals /s", "retransmissions"]
-    recovery, memory, perfdhcp = found["recovery"], found["rows"][OURS]["memory"], found["perfdhcp"]
-    return (
-        f"{table(heads, rows)}\n\n"
-        f"* A server with an empty store recovered {recovery['leases']:,} leases from its partner "
-        f"{recovery['seconds']:.1f} s after its start. The partner's slowest renewal meanwhile took "
-        f"{recovery['slowest_ms']:.0f} ms.\n"
-        f"* One server used {memory['idle_mb']:.0f} MB when idle, and {memory['lease_bytes']:,.0f} bytes per lease.\n"
-        f"* `perfdhcp -r {perfdhcp['offered_per_s']}` completed {perfdhcp['per_s']:,.0f} exchanges a second with one."
-    )
+def _values(results: Results, key: str, *path: str) -> list[float | None]:
+    """Return one figure of each run of a job, None where it has failed."""
+    found = results["runs"].get(key, [])
+    for name in path:
+        found = [each and each.get(name) for each in found]
+    return list(found)
 
 
-def _headline(results: Results) -> str:
-    found = results["headline"]
-    return (
-        f"{headline_table(found)}\n\n{_hardware(results)} {'Compiled' if found['is_compiled'] else 'Pure Python'} "
-        f"ddhcp, Kea {found['kea']}; {CLIENTS:,} clients, {WINDOW} in flight; medians of "
-        f"{results['settings']['runs']} runs, but the most retransmissions."
-    )
+def _median(results: Results, key: str, *path: str, form: str = "{:,.0f}") -> str:
+    found = spread(_values(results, key, *path))
+    return form.format(found.median) if found else NOT_MEASURED
 
 
-def _servers(results: Results) -> str:
-    servers = results["servers"]
-    rows = []
-    for name, title in NAMES.items():
-        found = servers.get(name, {})
-        if "acquire" not in found:
-            continue
-        new, renew, avalanche = found["acquire"], found["renew"], found.get("avalanche")
-        rows.append([
-            title, _number(new["per_s"]), _times(_ratio_to_kea(servers, name, "acquire")), _ms(new["p99_ms"]),
-            _number(new["server_cpu_us"]), _number(renew["per_s"]), _times(_ratio_to_kea(servers, name, "renew")),
-            _ms(renew["p99_ms"]), _number(renew["server_cpu_us"]),
-            "-" if avalanche is None
-            else f"{avalanche['bound']:,} after {avalanche['seconds']:.1f} s, {avalanche['retries']:,} retries",
-        ])  # fmt: skip
-    heads = [
-        "server",
-        "new clients /s",
-        "of Kea",
-        "p99 ms",
-        "server µs",
-        "renewals /s",
-        "of Kea",
-        "p99 ms",
-        "server µs",
+def _both(results: Results, scenario: Scenario, *path: str) -> list[str]:
+    return [_median(results, f"{scenario.name} {program}", *path) for program in (DDHCP, scenario.rival)]
+
+
+def _ratio(results: Results, scenario: Scenario, phase: str) -> Spread | None:
+    ours, theirs = (_values(results, f"{scenario.name} {x}", phase, "per_s") for x in (DDHCP, scenario.rival))
+    return ratios(ours, theirs)
+
+
+def _times(value: float) -> str:
+    return f"{value:.0f}" if value >= 9.95 else f"{value:.1f}" if value >= 2 else f"{value:.2f}"
+
+
+def verdict(found: Spread | None) -> str:
+    """Say whether ddhcp is faster or slower than its rival, which takes enough runs that all agree."""
+    if found is None or found.runs < MIN_RUNS:
+        return "too few runs"
+    return "faster" if found.low > 1 else "slower" if found.high < 1 else "a tie"
+
+
+def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
+    found = _ratio(results, scenario, phase)
+    ratio = f"{_times(found.median)} ({_times(found.low)} to {_times(found.high)})" if found else NOT_MEASURED
+    cpu = " / ".join(_both(results, scenario, phase, "server_cpu_us"))
+    rates = _both(results, scenario, phase, "per_s")
+    return [scenario.title, *rates, ratio, str(found.runs if found else 0), verdict(found), cpu]
+
+
+def _comparisons(results: Results, scenarios: Sequence[Scenario], phase: str) -> str:
+    rival = PROGRAM_TITLES[scenarios[0].rival]
+    heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "runs", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
+    return _table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
+
+
+def _bursts(results: Results) -> str:
+    def row(each: Scenario) -> list[str]:
+        figures = (("burst", "slowest_ms"), ("burst", "retries"), ("ramp", "per_s"))
+        return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
+
+    heads = ["ddhcp / Kea", "burst: slowest client, ms", "burst: retransmissions", "ramp-up: new clients /s"]
+    return _table(heads, map(row, _DHCP))
+
+
+def _errors(results: Results) -> str:
+    """Name the exchanges that went wrong, since a rate means little if there are any."""
+    found = [
+        f"{key}: {count:,.0f} {what}"
+        for key, runs in results["runs"].items()
+        for figure, what in _ERRORS.items()
+        if (count := sum(x.get(figure, 0) for run in runs for x in (run or {}).values() if isinstance(x, dict)))
     ]
-    return table([*heads, "all at once: bound"], rows)
+    return f"Errors in all runs together: {'; '.join(found)}." if found else "No exchange failed or was refused."
 
 
-def _ratio_to_kea(servers: Results, name: str, phase: str) -> float | None:
-    return ratio(_figure(servers, name, phase, "per_s"), _figure(servers, KEA, phase, "per_s"))
+def _others(results: Results) -> str:
+    figures = (("acquire", "per_s"), ("renew", "per_s"), ("burst", "slowest_ms"))
+    rows = (
+        [PROGRAM_TITLES[program], *(_median(results, f"{SINGLE.name} {program}", *path) for path in figures)]
+        for program in SINGLE.others
+    )
+    return _table(["one server, one run", "new clients /s", "renewals /s", "burst: slowest client, ms"], rows)
 
 
-def _figure(servers: Results, name: str, phase: str, figure: str) -> float | None:
-    value: float | None = servers.get(name, {}).get(phase, {}).get(figure)
-    return value
+def _management(results: Results) -> str:
+    titles = {
+        "reserve": "`reserve MAC ADDRESS`",
+        "reserve_current": "`reserve MAC`, for its current address",
+        "explain": "`explain` a client",
+        "explain_absent": "`explain` a reserved host without a lease",
+        "first_rows": "the request for the dashboard's first rows",
+        "import": "`reserve --import` of all reservations",
+    }
+    leases, hosts = (_median(results, "management", name) for name in ("leases", "reservations"))
+    rows = (
+        [title, *(_median(results, "management", name, x, form="{:.2f}") for x in ("seconds", "cpu_s"))]
+        for name, title in titles.items()
+    )
+    return _table([f"{leases} leases, {hosts} reservations", "seconds", "CPU seconds of both daemons"], rows)
 
 
-def _by_block_size(cases: Sequence[Results]) -> dict[int, list[Results]]:
-    found: dict[int, list[Results]] = {}
-    for case in cases:
-        found.setdefault(case["block_size"], []).append(case)
-    return found
+def _memory_mb(results: Results, case: str) -> str:
+    return _median(results, "startup", case, "memory_mb", form="{:.0f} MB")
 
 
-def _spread(cases: Sequence[Results], figure: str) -> float:
-    """Return the ratio of the highest to the lowest value of ``figure`` among the benchmark cases."""
-    costs = [case[figure] for case in cases]
-    return max(costs) / min(costs)
-
-
-def _meshes(results: Results) -> str:
+def _memory(results: Results) -> str:
     rows = [
-        [
-            str(mesh["nodes"]), f"{mesh['bound']:,}, {mesh['seconds']:.1f} s", f"{mesh['retries']:,}",
-            _number(mesh["p50_ms"]), f"{mesh['cpu_s']:.1f} s", f"{mesh['packets']:,}",
-            f"{mesh['node_cpu_ms']:.0f} ms, {mesh['node_packets']:.0f} packets",
-        ]
-        for mesh in filter(None, results["node"]["mesh"])
-    ]  # fmt: skip
-    return table(["nodes", "bound, after", "retries", "p50 ms", "CPU time", "packets", "a node's share"], rows)
+        ["lease database writer", "a thread of the daemon", "a separate process"],
+        ["memory without leases", _memory_mb(results, "small"), _memory_mb(results, "empty")],
+        ["with `--http`", _memory_mb(results, "small_http"), _memory_mb(results, "http")],
+    ]
+    return _table(["", "one CPU, or less than 512 MB of memory", "larger machines"], rows)
 
 
 def _details(results: Results) -> str:
-    rows = []
-    for title, describe in _DETAILS.items():
-        try:
-            rows.append([title, describe(results)])
-        except (KeyError, TypeError, ValueError):  # that part was skipped, or failed
-            rows.append([title, "not measured"])
-    return table(["case", "result"], rows)
+    def figure(key: str, *path: str, digits: int = 0) -> str:
+        return _median(results, key, *path, form=f"{{:,.{digits}f}}")
+
+    rows = {
+        "Memory for each new lease, caches included": f"{figure('single ddhcp', 'memory', 'lease_bytes')} bytes",
+        f"Start with {figure('startup', 'leases')} leases": (
+            f"{figure('startup', 'full', 'ready_s', digits=1)} s and {_memory_mb(results, 'full')}; "
+            f"{figure('startup', 'empty', 'ready_s', digits=1)} s with none"
+        ),
+        f"A server with an empty store recovers {figure('recovery', 'leases')} leases from its partner": (
+            f"{figure('recovery', 'seconds', digits=1)} s from its start; the partner's slowest renewal meanwhile "
+            f"takes {figure('recovery', 'slowest_ms')} ms"
+        ),
+        "Repeated renewals of 250 clients": (
+            f"{figure('roam', 'home', 'per_s')} /s at the node that granted them, "
+            f"{figure('roam', 'roamed', 'per_s')} /s after roaming"
+        ),
+        f"{figure('mesh', 'clients')} clients arrive within 10 s at a mesh of {figure('mesh', 'nodes')} nodes": (
+            f"{figure('mesh', 'bound')} bound with {figure('mesh', 'retries')} retransmissions; each node uses "
+            f"{figure('mesh', 'node_cpu_ms')} ms of CPU time and sends {figure('mesh', 'node_packets')} packets"
+        ),
+    }
+    return _table(["case", "result"], rows.items())
 
 
-def _unloaded(results: Results) -> str:
-    found = results["servers"][OURS]["unloaded"]
-    return f"OFFER {found['offer_p50_ms']:.2f} ms, ACK {found['ack_p50_ms']:.2f} ms"
+def _claim(results: Results, scenario: Scenario, phase: str) -> str:
+    found = _ratio(results, scenario, phase)
+    if found is None or found.runs < MIN_RUNS:
+        return "an unmeasured number of"
+    return (
+        "about as many" if verdict(found) == "a tie" else f"{_times(found.low)} to {_times(found.high)} times as many"
+    )
 
 
-def _cost_spread(results: Results) -> str:
-    sizes = _by_block_size(results["node"]["flat"])
-    return f"varies by {max(_spread(cases, figure) for cases in sizes.values() for figure in _FLAT_FIGURES):.2f} ×"
+def _headlines(results: Results) -> str:
+    new, renewals = ([_claim(results, each, phase) for each in (SINGLE, PAIR)] for phase in ("acquire", "renew"))
+    machine = results["machine"]
+    return _paragraph(
+        f"Under sustained load on {machine['cores']} cores, one server handles {new[0]} new clients as Kea "
+        f"{machine['kea']}, and {renewals[0]} renewals. A pair handles {new[1]} new clients as Kea's pair, and "
+        f"{renewals[1]} renewals. Kea neither syncs to disk nor probes for conflicts. The idle daemon uses "
+        f"{_memory_mb(results, 'empty')} of memory, or {_memory_mb(results, 'small')} on a small machine."
+    )
 
 
-def _start(results: Results) -> str:
-    found = results["node"]["start"]
-    return f"{found['full']['ready_s']:.2f} s ({found['empty']['ready_s']:.2f} s with none)"
-
-
-def _roamed(results: Results) -> str:
-    roam = results["node"]["roam"]
-    added_ms = roam["roamed_alone"]["p99_ms"] - roam["home_alone"]["p99_ms"]
-    return f"{roam['roamed']['per_s']:,.0f} /s ({roam['home']['per_s']:,.0f} at the owner); p99 {added_ms:+.2f} ms"
-
-
-def _idle(results: Results) -> str:
-    found = results["node"]["idle"]["ours"]
-    return f"{found['packets']} packets in {found['seconds']:.0f} s; {found['cpu_share']:.3%} of a core per node"
-
-
-_DETAILS: Mapping[str, Callable[[Results], str]] = {
-    "Median latency without load": _unloaded,
-    "CPU time per client in a /24, /16 or /8, with 10 or 500 peers": _cost_spread,
-    "Memory for 10.0.0.0/8 in blocks of 4": lambda results: f"{results['node']['start']['empty']['memory_mb']:.0f} MB",
-    "Start with 100,000 leases": _start,
-    "Roamed renewals": _roamed,
-    "Idle mesh of 10 nodes": _idle,
-}
 SECTIONS: Mapping[str, Callable[[Results], str]] = {
-    "headline": _headline, "machine": _machine, "servers": _servers, "details": _details, "meshes": _meshes,
-}  # fmt: skip
-_SOURCES = {"headline": "headline", "machine": "servers", "servers": "servers", "details": "node", "meshes": "node"}
-
-
-def _number(value: float | None) -> str:
-    return "-" if value is None else f"{value:,.0f}"
-
-
-def _ms(value: float | None) -> str:
-    return "-" if value is None else f"{value:.1f}"
-
-
-def _times(value: float | None) -> str:
-    return "-" if value is None else f"{value:.2f}"
+    "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_errors(results)}"),
+    "new clients": lambda results: _comparisons(results, _DHCP, "acquire"),
+    "renewals": lambda results: _comparisons(results, _DHCP, "renew"),
+    "bursts": _bursts,
+    "others": _others,
+    "dns": lambda results: _comparisons(results, [DNS], "answers"),
+    "management": _management,
+    "memory": _memory,
+    "details": _details,
+    "headlines": _headlines,
+}
 
 
 def main() -> int:
-    """Update the performance page and return the exit status."""
-    path = Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "build" / "bench.json"
+    """Update the pages and return the exit status."""
+    path = Path(sys.argv[1]) if len(sys.argv) > 1 else RESULTS
     try:
         results = json.loads(path.read_text())
     except FileNotFoundError:
         print(f"{path} does not exist: run `make bench` first", file=sys.stderr)
         return 2
-    if results["servers"] and results["node"] is None:
-        print(f"{path} is incomplete: run `make bench` without --only or --no-node", file=sys.stderr)
-        return 2
-    DOCUMENT.write_text(fill(DOCUMENT.read_text(), results))
+    for page in PAGES:
+        page.write_text(fill(page.read_text(), results))
+    if NOT_MEASURED in report(results):
+        print(f'some figures are "{NOT_MEASURED}"; add them with: python -m bench --only ROW', file=sys.stderr)
     return 0
 
 

@@ -23,7 +23,7 @@ from subprocess import Popen
 from rich.console import Console
 from rich.table import Table
 
-from bench.servers import program
+from bench import kea
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.lan import Lan, new_clients
@@ -37,7 +37,7 @@ MAX_NORMAL_WAIT_S = 1.5  # a client that waits longer counts as affected
 PATIENCE_S = 300.0
 SETTLED_S = 3.0  # time for lease replication
 _LEASE_S = 300
-_LIBRARIES = (Path("/usr/lib"), Path(__file__).resolve().parents[1] / "build/programs/root/usr/lib")
+HOSTS = ("10.0.0.1", "10.0.0.2")
 
 
 class Client(DhcpClient):
@@ -87,25 +87,6 @@ def _start_ddhcp(lan: Lan, directory: Path) -> Sequence[Popen[bytes]]:
     return [lan.start(realm, "--store", str(directory / f"{realm}.sqlite")).process for realm in (0, 1)]
 
 
-def _library(name: str) -> str:
-    return next((str(path) for root in _LIBRARIES for path in root.glob(f"*/kea/hooks/{name}")), name)
-
-
-def ha_hooks(mode: str, own: str, net: str = "10.0.0") -> list[dict[str, object]]:
-    """Return the hook libraries of a Kea HA server whose peers are hosts 1 and 2 of ``net``."""
-    roles = {"server1": "primary", "server2": "standby" if mode == "hot-standby" else "secondary"}
-    peers = [
-        {"name": name, "url": f"http://{net}.{number}:8000/", "role": role}
-        for number, (name, role) in enumerate(roles.items(), 1)
-    ]
-    threads = {"enable-multi-threading": True, "http-dedicated-listener": True}
-    pair = {"this-server-name": own, "mode": mode, "multi-threading": threads, "peers": peers}
-    return [
-        {"library": _library("libdhcp_lease_cmds.so")},
-        {"library": _library("libdhcp_ha.so"), "parameters": {"high-availability": [pair]}},
-    ]
-
-
 def _start_kea(mode: str) -> Callable[[Lan, Path], Sequence[Popen[bytes]]]:
     def start(lan: Lan, directory: Path) -> Sequence[Popen[bytes]]:
         return [_start_one_kea(lan, directory / f"kea{realm}", mode, realm) for realm in (0, 1)]
@@ -119,27 +100,25 @@ def _start_one_kea(lan: Lan, directory: Path, mode: str, realm: int) -> Popen[by
         {"pool": "10.0.1.1 - 10.0.1.250", "client-class": "HA_server1"},
         {"pool": "10.0.2.1 - 10.0.2.250", "client-class": "HA_server2"},
     ]
+    pools = halves if mode != "hot-standby" else [{"pool": "10.0.1.1 - 10.0.2.250"}]
     settings = {
         "interfaces-config": {"interfaces": [layout.CLIENT_INTERFACE]},
         "lease-database": {"type": "memfile", "name": str(directory / "leases.csv"), "lfc-interval": 0},
         "valid-lifetime": _LEASE_S,
         "multi-threading": {"enable-multi-threading": True},
-        "hooks-libraries": ha_hooks(mode, f"server{realm + 1}"),
-        "subnet4": [
-            {"subnet": "10.0.0.0/20", "pools": halves if mode != "hot-standby" else [{"pool": "10.0.1.1 - 10.0.2.250"}]}
-        ],
+        "hooks-libraries": kea.ha_hooks(mode, realm, HOSTS),
+        "subnet4": [{"id": 1, "subnet": "10.0.0.0/20", "pools": pools}],
         "loggers": [
             {"name": "kea-dhcp4", "severity": "WARN", "output_options": [{"output": str(directory / "log")}]},
         ],
     }
     path = directory / "kea-dhcp4.conf"
     path.write_text(json.dumps({"Dhcp4": settings}, indent=4))
-    places = dict.fromkeys(("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"), str(directory))
-    return lan.run(realm, [program("kea-dhcp4") or "kea-dhcp4", "-c", str(path)], {**os.environ, **places})
+    return lan.run(realm, [*kea.command("kea-dhcp4"), "-c", str(path)], os.environ | kea.environment(directory))
 
 
 def _lines(mode: str) -> int:
-    return len(json.dumps(ha_hooks(mode, "server1"), indent=4).splitlines())
+    return len(json.dumps(kea.ha_hooks(mode, 0, HOSTS), indent=4).splitlines())
 
 
 PAIRS = {

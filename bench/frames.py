@@ -178,8 +178,13 @@ def _template(flags: int, options: bytes) -> bytes:
     bootp = bootp.ljust(BOOTP_SIZE, b"\0")
     udp = struct.pack(">HHHH", 68, 67, 8 + len(bootp), 0)
     head = struct.pack(">BBHHHBBH4s4s", 0x45, 0, 28 + len(bootp), 0, 0, 64, 17, 0, bytes(4), b"\xff" * 4)
-    head = head[:10] + _complement(_sum(head)).to_bytes(2, "big") + head[12:]
+    head = head[:10] + checksum(head) + head[12:]
     return b"\xff" * 6 + bytes(6) + b"\x08\x00" + head + udp + bootp
+
+
+def checksum(data: bytes) -> bytes:
+    """Return the Internet checksum (RFC 1071) of ``data``, whose length must be even."""
+    return _complement(_sum(data)).to_bytes(2, "big")
 
 
 def _udp_sum(frame: bytes) -> int:

@@ -12,18 +12,20 @@ import argparse
 import json
 import random
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from bench.avalanche import OpenLoop
-from bench.clients import NS_PER_S, Clients
+from bench.clients import Clients
 from bench.closed_loop import ClosedLoop
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
 from bench.packet_socket import BatchLink
 
 CLIENT_PORT = 68
+_CPUCLOCK_SCHED = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,8 +69,8 @@ def with_children(pid: int) -> list[int]:
 def process_cpu_s(pid: int) -> float | None:
     """Return the CPU seconds used by a process and its descendants, or None if unavailable."""
     try:
-        tasks = [task for each in with_children(pid) for task in Path(f"/proc/{each}/task").iterdir()]
-        return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / NS_PER_S
+        # The clock of clock_getcpuclockid(3), which unlike /proc/PID/task includes the threads that have ended.
+        return sum(time.clock_gettime(~each << 3 | _CPUCLOCK_SCHED) for each in with_children(pid))
     except OSError:
         return None
 

@@ -94,7 +94,7 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
 def main() -> int:
     """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="mesh", description=__doc__)
-    parser.add_argument("--nodes", type=int, default=50, metavar="N")
+    parser.add_argument("--nodes", type=int, default=10, metavar="N")
     parser.add_argument("--clients", type=int, default=2000, metavar="N")
     parser.add_argument("--within", type=float, default=10.0, metavar="SECONDS")
     options = parser.parse_args()

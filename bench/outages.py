@@ -26,8 +26,7 @@ from subprocess import Popen
 from rich.console import Console
 from rich.table import Table
 
-from bench.failover import ha_hooks
-from bench.servers import program
+from bench import kea
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
@@ -67,6 +66,7 @@ class KeaPair(Pair):
         if self._mode == "load-balancing":
             pools = [{"pool": f"10.0.0.{128 + 64 * n}/26", "client-class": f"HA_server{n + 1}"} for n in SERVERS]
         hosts = [{"hw-address": mac.hex(":"), "ip-address": address} for mac, address in self.reservations.items()]
+        net = _SYNC_NET if self.has_sync_cable else "10.0.0"
         settings = {
             # The carrier may come up after the process.
             "interfaces-config": {
@@ -78,16 +78,15 @@ class KeaPair(Pair):
             "lease-database": {"type": "memfile", "name": str(self.disk(server) / "leases.csv"), "lfc-interval": 0},
             "valid-lifetime": self.lease_s,
             "multi-threading": {"enable-multi-threading": True},
-            "hooks-libraries": ha_hooks(
-                self._mode, f"server{server + 1}", _SYNC_NET if self.has_sync_cable else "10.0.0"
-            ),
-            "subnet4": [{"subnet": "10.0.0.0/20", "pools": pools, "reservations": hosts}],
+            "hooks-libraries": kea.ha_hooks(self._mode, server, [f"{net}.{each + 1}" for each in SERVERS]),
+            "subnet4": [{"id": 1, "subnet": "10.0.0.0/20", "pools": pools, "reservations": hosts}],
             "loggers": [{"name": "kea-dhcp4", "severity": "WARN", "output_options": [{"output": f"{base}.log"}]}],
         }
         base.with_suffix(".conf").write_text(json.dumps({"Dhcp4": settings}))
-        places = dict.fromkeys(("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"), str(self.directory))
-        environment = {**os.environ, **places, "KEA_LOGGER_DESTINATION": f"{base}.log"}
-        return self.lan.run(server, [program("kea-dhcp4") or "kea-dhcp4", "-c", f"{base}.conf"], environment)
+        self.directory.chmod(0o750)  # Kea insists on this mode for the directory of its control socket
+        environment = os.environ | kea.environment(self.directory)
+        environment |= {"KEA_DHCP_DATA_DIR": str(self.disk(server)), "KEA_LOGGER_DESTINATION": f"{base}.log"}
+        return self.lan.run(server, [*kea.command("kea-dhcp4"), "-c", f"{base}.conf"], environment)
 
     def is_synchronized(self, server: int) -> bool:
         """Return whether the HA state machine is in its normal state."""
@@ -270,8 +269,8 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, choices=range(1, 28), default=9, metavar="N", help="parallel runs (9)")
     options = parser.parse_args()
     names, outages = options.only or list(PAIRS), options.outage or list(OUTAGES)
-    if names != ["ddhcp"] and not program("kea-dhcp4"):
-        parser.error("kea-dhcp4 is not in PATH; install kea-dhcp4-server, or use --only ddhcp")
+    if names != ["ddhcp"] and not kea.version():
+        parser.error("Kea is not unpacked; run `make build/kea.stamp`, or use --only ddhcp")
     table = Table("outage", *names, box=None, pad_edge=False)
     with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as workers:
         rows = {outage: [workers.submit(measure, name, outage) for name in names] for outage in outages}

@@ -21,45 +21,51 @@ _ETH_P_IP = 0x0800
 _TRANSIENT_ERRORS = (errno.EAGAIN, errno.EINTR, errno.ENOBUFS)
 
 
-def _udp_to(port: int) -> bytes:
-    """Return a classic BPF program that accepts only IPv4 UDP packets to ``port``."""
+def _udp_to(ports: range) -> bytes:
+    """Return a classic BPF program that accepts only IPv4 UDP packets to one of ``ports``."""
     steps = (
         (0x28, 0, 0, 12),  # EtherType
-        (0x15, 0, 6, _ETH_P_IP),
+        (0x15, 0, 7, _ETH_P_IP),
         (0x30, 0, 0, 23),  # IP protocol
-        (0x15, 0, 4, 17),
+        (0x15, 0, 5, 17),
         (0xB1, 0, 0, 14),  # X = IP header length
         (0x48, 0, 0, 16),  # UDP destination port
-        (0x15, 0, 1, port),
+        (0x35, 0, 2, ports.start),  # at least
+        (0x35, 1, 0, ports.stop),
         (0x06, 0, 0, 0xFFFF),
         (0x06, 0, 0, 0),
     )
     return b"".join(struct.pack("HBBI", *step) for step in steps)
 
 
+def enlarge_buffers(end: socket.socket) -> None:
+    """Give a socket buffers of ``SOCKET_BUFFER`` bytes, as far as this process may."""
+    for option, forced in ((socket.SO_RCVBUF, _SO_RCVBUFFORCE), (socket.SO_SNDBUF, _SO_SNDBUFFORCE)):
+        end.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER)
+        with contextlib.suppress(PermissionError):  # a user namespace cannot exceed the system limit
+            end.setsockopt(socket.SOL_SOCKET, forced, SOCKET_BUFFER)
+
+
 class BatchLink:
     """A packet socket for batches of UDP frames. Raises :class:`OSError` without CAP_NET_RAW or the interface.
 
-    Frames to ``port`` are received into ``incoming``, at the offsets ``starts``. Frame n is sent from offset n ×
-    ``slot_size`` of ``outgoing``, which defaults to ``incoming`` and must not be resized.
+    Frames to ``port`` (one or a range) are received into ``incoming``, at the offsets ``starts``. Frame n is sent from
+    offset n × ``slot_size`` of ``outgoing``, which defaults to ``incoming`` and must not be resized.
     """
 
     def __init__(
         self,
         interface: str,
-        port: int,
+        port: int | range,
         frame_size: int,
         outgoing: bytearray | None = None,
         slot_size: int = RECEIVE_SLOT,
     ) -> None:
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
-        program = ctypes.create_string_buffer(_udp_to(port))
+        program = ctypes.create_string_buffer(_udp_to(port if isinstance(port, range) else range(port, port + 1)))
         head = struct.pack("HP", len(program) // 8, ctypes.addressof(program))
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
-        for option, forced in ((socket.SO_RCVBUF, _SO_RCVBUFFORCE), (socket.SO_SNDBUF, _SO_SNDBUFFORCE)):
-            self._socket.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER)
-            with contextlib.suppress(PermissionError):  # a user namespace cannot exceed the system limit
-                self._socket.setsockopt(socket.SOL_SOCKET, forced, SOCKET_BUFFER)
+        enlarge_buffers(self._socket)
         self._socket.bind((interface, _ETH_P_IP))
         self._descriptor = self._socket.fileno()
         self._poll = select.poll()

@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import math
 import statistics
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
-WORST_OF = frozenset({"failed", "retries", "most_retries", "naks", "duplicates"})  # summarised by the maximum
-LEAST_OF = frozenset({"bound"})
+
+class Spread(NamedTuple):
+    """The median and the extremes of one figure in several runs."""
+
+    median: float
+    low: float
+    high: float
+    runs: int
 
 
 def quantile_ms(values_ns: Sequence[int], share: float) -> float | None:
@@ -18,16 +25,12 @@ def quantile_ms(values_ns: Sequence[int], share: float) -> float | None:
     return round(sorted(values_ns)[rank] / 1e6, 4)
 
 
-def summarise(runs: Sequence[Mapping[str, float | int | None]]) -> dict[str, float | int | None]:
-    """Combine benchmark runs: the worst value of each error count, and the median of the rest. None is ignored."""
-    result: dict[str, float | int | None] = {}
-    for name in dict.fromkeys(name for run in runs for name in run):
-        values = [value for run in runs if (value := run.get(name)) is not None]
-        pick = max if name in WORST_OF else min if name in LEAST_OF else statistics.median
-        result[name] = pick(values) if values else None
-    return result
+def spread(values: Iterable[float | None]) -> Spread | None:
+    """Summarise the values that are not None; return None without any."""
+    known = [value for value in values if value is not None]
+    return Spread(statistics.median(known), min(known), max(known), len(known)) if known else None
 
 
-def ratio(ours: float | None, theirs: float | None) -> float | None:
-    """Return ``ours / theirs``, or None if a value is missing or ``theirs`` is zero."""
-    return ours / theirs if ours is not None and theirs else None
+def ratios(ours: Iterable[float | None], theirs: Iterable[float | None]) -> Spread | None:
+    """Divide each of our results by theirs of the same round, in which the machine was about equally fast."""
+    return spread(one / other for one, other in zip(ours, theirs, strict=False) if one is not None and other)

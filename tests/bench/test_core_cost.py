@@ -1,10 +1,9 @@
-"""The ddhcp-only benchmarks and their report."""
+"""The benchmark of the core, and the plot of idle traffic."""
 
 from __future__ import annotations
 
 import pytest
 from bench.core_cost import LEASE_TIME_S, Costs, TimedNode, compare, stored
-from bench.ddhcp_cases import describe
 from bench.idle_plot import LINES, draw
 
 from ddhcp.core import Pool
@@ -48,20 +47,5 @@ def test_the_store_of_many_leases_has_each_address_once() -> None:
     assert [block.index for block in blocks] == [8, 9, 10, 11]
 
 
-def test_failed_benchmarks_are_reported() -> None:
-    text = describe({"flat": [], "lease": None, "start": {}, "roam": None, "failed": ["roam: no such device"]})
-    assert "failed: roam: no such device" in text
-
-
 def test_the_plot_has_a_line_for_each_kind() -> None:
     assert draw().count("<polyline") == len(LINES)
-
-
-def test_the_report_shows_mesh_costs() -> None:
-    mesh = {
-        "nodes": 50, "clients": 2000, "bound": 1999, "seconds": 10.2, "retries": 3, "duplicates": 0, "cpu_s": 12.5,
-        "packets": 4321, "node_cpu_ms": 250.0, "node_packets": 86.4,
-    }  # fmt: skip
-    text = describe({"flat": [], "lease": None, "start": {}, "roam": None, "mesh": [mesh, None], "failed": []})
-    assert "mesh of 50: 1999 of 2000 clients bound after 10.20 s, 3 retries, 0 duplicates" in text
-    assert "12.5 s of CPU time, 4,321 packets; per node 250 ms, 86 packets" in text

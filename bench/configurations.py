@@ -1,0 +1,143 @@
+"""The configuration and command line of each server under test."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from bench import kea
+from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, server_address
+from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, PURE, Scenario
+from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, compiled_environment, daemon_command, program
+
+DOMAIN = "bench.example"
+DNS_PORT = 1053
+NAMES = 1000  # that the DNS servers know
+_POOL = ("10.77.1.0", "10.77.250.255")
+_RELAYED_POOL = ("10.78.1.0", "10.78.250.255")
+_QUICK_START = {"heartbeat-delay": 500}  # with the default, a Kea pair serves only after 40 s
+_POOL6 = (PREFIX6[0x10000], PREFIX6[0x1FFFF])
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Where a server runs: its number in the scenario, its empty directory, and the swarm's key."""
+
+    scenario: Scenario
+    number: int
+    home: Path
+    key: str
+    more_settings: str = ""  # the end of ddhcp's file, with {home} for the directory
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """The command line and additional environment that run a server in the foreground."""
+
+    command: list[str]
+    environment: dict[str, str] = field(default_factory=dict)
+
+
+def host(number: int) -> tuple[str, str]:
+    """Return the name and address of a host in ``DOMAIN``."""
+    return f"host{number}", str(ADDRESS.network[256 + number])
+
+
+def _ddhcp_settings(scenario: Scenario) -> list[str]:
+    lines = [f"dhcp.lease-time = {LEASE_TIME_S}"]
+    if scenario.is_routed:
+        lines.append(f'swarm.peers = ["{LONG_LINE[1]}", "{LONG_LINE[2]}"]')
+    if scenario.is_dns:
+        lines += [f'names.domain = "{DOMAIN}"', f'names.listen = "{ADDRESS.ip}:{DNS_PORT}"']
+        for number in range(NAMES):
+            name, address = host(number)
+            mac = f"02:ee:00:00:{number >> 8:02x}:{number & 255:02x}"
+            lines += ["[[reservation]]", f'mac = "{mac}"', f'address = "{address}"', f'hostname = "{name}"']
+    if scenario.is_relayed:
+        lines += ["[[subnet]]", f'network = "{ADDRESS.network}"', "reservations-only = true"]
+        lines += ["[[subnet]]", f'network = "{RELAYED}"', f'relays = "{GIADDR}"', f'routers = "{GIADDR}"']
+    if scenario.is_ipv6:
+        lines += ["[[subnet]]", f'network = "{PREFIX6}"', f'ranges = "{_POOL6[0]}-{_POOL6[1]}"']
+    return lines
+
+
+def _pure(place: Place) -> Start:
+    home = place.home
+    (home / "ddhcp.toml").write_text(
+        "\n".join([*_ddhcp_settings(place.scenario), place.more_settings.format(home=home)])
+    )
+    (home / "key").touch(0o600)
+    (home / "key").write_text(place.key)
+    options: list[object] = ["-c", INTERFACE, "-i", INTERFACE, "-N", ADDRESS.network, "--config", home / "ddhcp.toml"]
+    options += ["-C", home / "ctl", "--store", home / "leases.sqlite", "--key-file", home / "key"]
+    return Start([*daemon_command(), *map(str, options)], {"DDHCP_STATE_DIR": str(home)})
+
+
+def _ddhcp(place: Place) -> Start:
+    start = _pure(place)
+    return Start(start.command, start.environment | compiled_environment())
+
+
+def _kea_subnet(scenario: Scenario) -> dict[str, object]:
+    if scenario.is_ipv6:
+        return {"subnet": str(PREFIX6), "interface": INTERFACE, "pools": [{"pool": f"{_POOL6[0]} - {_POOL6[1]}"}]}
+    network, pool, router = (
+        (RELAYED, _RELAYED_POOL, GIADDR) if scenario.is_relayed else (ADDRESS.network, _POOL, ADDRESS.ip)
+    )
+    routers = {"name": "routers", "data": str(router)}
+    return {"subnet": str(network), "pools": [{"pool": " - ".join(pool)}], "option-data": [routers]}
+
+
+def _kea(place: Place) -> Start:
+    scenario, home, version = place.scenario, place.home, 6 if place.scenario.is_ipv6 else 4
+    sockets = {} if scenario.is_ipv6 else {"dhcp-socket-type": "udp" if scenario.is_relayed else "raw"}
+    log = {"name": f"kea-dhcp{version}", "severity": "ERROR", "output_options": [{"output": "stderr"}]}
+    settings: dict[str, object] = {
+        "interfaces-config": {"interfaces": [INTERFACE], **sockets},
+        "lease-database": {"type": "memfile", "persist": True, "name": str(home / "leases.csv"), "lfc-interval": 0},
+        "multi-threading": {"enable-multi-threading": True, "thread-pool-size": 2, "packet-queue-size": 256},
+        "valid-lifetime": LEASE_TIME_S,
+        f"subnet{version}": [{"id": 1, **_kea_subnet(scenario)}],
+        "loggers": [log],
+    }
+    if scenario.servers > 1:
+        hosts = [LONG_LINE[1], LONG_LINE[2]] if scenario.is_routed else [server_address(0), server_address(1)]
+        settings["hooks-libraries"] = kea.ha_hooks("hot-standby", place.number, hosts, _QUICK_START)
+    (home / "kea.conf").write_text(json.dumps({f"Dhcp{version}": settings}))
+    return Start([*kea.command(f"kea-dhcp{version}"), "-c", str(home / "kea.conf")], kea.environment(home))
+
+
+def _isc(place: Place) -> Start:
+    home = place.home
+    (home / "leases").touch()
+    (home / "dhcpd.conf").write_text(
+        f"authoritative;\nping-check off;\ndefault-lease-time {LEASE_TIME_S};\nmax-lease-time {LEASE_TIME_S};\n"
+        f"subnet {ADDRESS.network.network_address} netmask {ADDRESS.netmask} {{\n"
+        f"  range {' '.join(_POOL)};\n  option routers {ADDRESS.ip};\n}}\n"
+    )
+    command = [program("dhcpd") or "dhcpd", "-4", "-f", "-q", "-cf", str(home / "dhcpd.conf")]
+    return Start([*command, "-lf", str(home / "leases"), "-pf", str(home / "dhcpd.pid"), INTERFACE])
+
+
+def _dnsmasq(place: Place) -> Start:
+    home = place.home
+    command = [program("dnsmasq") or "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--user=root"]
+    command += [f"--interface={INTERFACE}", "--bind-interfaces", f"--pid-file={home / 'pid'}", "--log-facility=-"]
+    if place.scenario.is_dns:
+        (home / "hosts").write_text("".join(f"{x[1]} {x[0]}.{DOMAIN}\n" for x in map(host, range(NAMES))))
+        return Start([*command, f"--port={DNS_PORT}", "--no-resolv", "--no-hosts", f"--addn-hosts={home / 'hosts'}"])
+    command += ["--port=0", "--no-ping", "--dhcp-authoritative", "--quiet-dhcp", "--dhcp-lease-max=100000"]
+    command += [f"--dhcp-range={','.join(_POOL)},{ADDRESS.netmask},{LEASE_TIME_S}"]
+    return Start([*command, f"--dhcp-leasefile={home / 'leases'}"])
+
+
+def _echo(place: Place) -> Start:
+    return Start([sys.executable, "-m", "bench.echo", "--interface", INTERFACE])
+
+
+STARTS: dict[str, Callable[[Place], Start]] = {
+    DDHCP: _ddhcp, PURE: _pure, KEA: _kea, ISC: _isc, DNSMASQ: _dnsmasq, CEILING: _echo,
+}  # fmt: skip

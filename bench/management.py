@@ -1,0 +1,98 @@
+"""Time an operator's commands on a pair with many leases and reservations, and print JSON."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from http.client import HTTPConnection
+from pathlib import Path
+
+from bench.closed_loop import ClosedLoop
+from bench.frames import mac
+from bench.lan_servers import PATIENCE_S, Servers
+from bench.network import RELAYED
+from bench.scenarios import DDHCP, PAIR
+from bench.servers import ADDRESS, compiled_environment, daemon_python
+from bench.throughput import WINDOW, serving
+from ddhcp.testbed import kernel
+
+LEASES, RESERVATIONS = 20_000, 10_000
+REPEATS = 3
+_SUBNETS = "".join(f'[[subnet]]\nnetwork = "{network}"\n' for network in (ADDRESS.network, RELAYED))
+_SETTINGS = 'http.listen = "unix:{home}/http"\n' + _SUBNETS
+_CACHED_S = 0.5  # the daemon repeats an HTTP answer for less than this
+
+
+def _reserved(number: int) -> list[str]:
+    return [(b"\x02\xee" + number.to_bytes(4, "big")).hex(":"), str(RELAYED[256 + number])]
+
+
+def _ctl(home: Path, *arguments: object) -> None:
+    command = [daemon_python(), "-m", "ddhcp.ctl.main", "-C", home / "ctl", *arguments]
+    environment = os.environ | compiled_environment()
+    subprocess.run(list(map(str, command)), env=environment, stdout=subprocess.DEVNULL, check=True)
+
+
+def _first_rows(home: Path) -> None:
+    """Send the request with which the dashboard begins."""
+    with socket.socket(socket.AF_UNIX) as end:
+        end.connect(str(home / "http"))
+        connection = HTTPConnection("localhost", timeout=PATIENCE_S)
+        connection.sock = end
+        connection.request("GET", "/api/v1/clients?ended=false&quick=true&limit=100")
+        if not json.load(connection.getresponse())["clients"]:
+            raise RuntimeError("the dashboard has no rows")
+
+
+def _timed(servers: Servers, action: Callable[[int], None], repeats: int = REPEATS) -> dict[str, float]:
+    """Return the median duration of an action, and the CPU time of both daemons for it."""
+    seconds, cpu_s = [], []
+    for number in range(repeats):
+        time.sleep(_CACHED_S)
+        used_s, began = servers.cpu_s(), time.monotonic()
+        action(number)
+        seconds.append(time.monotonic() - began)
+        cpu_s.append(servers.cpu_s() - used_s)
+    return {"seconds": round(statistics.median(seconds), 3), "cpu_s": round(statistics.median(cpu_s), 3)}
+
+
+def measure(leases: int, reservations: int) -> dict[str, object]:
+    """Lease and reserve that many addresses, and time each command. Raises OSError and CalledProcessError."""
+    with serving(PAIR, DDHCP, leases, _SETTINGS) as (servers, clients):
+        bound = len(ClosedLoop(clients, WINDOW).acquire(range(leases)).whole_ns)
+        home = servers.home(0)
+        sheet = home / "hosts.csv"
+        rows = (",".join([*_reserved(number), f"host{number}"]) for number in range(reservations))
+        sheet.write_text("\n".join(["mac,address,name", *rows]))
+        return {
+            "leases": bound,
+            "reservations": reservations,
+            "import": _timed(servers, lambda _: _ctl(home, "reserve", "--import", sheet), 1),
+            "reserve": _timed(servers, lambda number: _ctl(home, "reserve", *_reserved(reservations + number))),
+            "reserve_current": _timed(servers, lambda number: _ctl(home, "reserve", mac(number).hex(":"))),
+            "explain": _timed(servers, lambda number: _ctl(home, "explain", mac(leases - 1 - number).hex(":"))),
+            "explain_absent": _timed(servers, lambda number: _ctl(home, "explain", f"host{number}")),
+            "first_rows": _timed(servers, lambda _: _first_rows(home)),
+        }
+
+
+def main() -> int:
+    """Run the benchmark and return the exit status."""
+    parser = argparse.ArgumentParser(prog="python -m bench.management", description=__doc__)
+    parser.add_argument("--leases", type=int, default=LEASES, metavar="N")
+    parser.add_argument("--reservations", type=int, default=RESERVATIONS, metavar="N")
+    options = parser.parse_args()
+    kernel.isolate()
+    print(json.dumps(measure(options.leases, options.reservations)))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,47 @@
+"""The situations in which ddhcp is compared with other servers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+DDHCP, PURE, KEA, ISC, DNSMASQ, CEILING = "ddhcp", "ddhcp-py", "kea", "isc-dhcpd", "dnsmasq", "ceiling"
+PROGRAM_TITLES = {
+    DDHCP: "ddhcp", PURE: "ddhcp in pure Python", KEA: "Kea", ISC: "ISC dhcpd", DNSMASQ: "dnsmasq",
+    CEILING: "an echo: the generator's limit",
+}  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class Scenario:
+    """A network with one or two servers.
+
+    ``rival`` runs in turn with ddhcp; ``others`` are measured only once. ``is_routed``: the servers share no link.
+    """
+
+    name: str
+    title: str
+    servers: int = 1
+    is_relayed: bool = False
+    is_routed: bool = False
+    is_ipv6: bool = False
+    is_dns: bool = False
+    rival: str = KEA
+    others: tuple[str, ...] = ()
+
+
+SINGLE = Scenario("single", "one server", others=(PURE, ISC, DNSMASQ, CEILING))
+PAIR = Scenario("pair", "a pair", 2)
+DNS = Scenario("dns", "DNS answers", is_dns=True, rival=DNSMASQ)
+SCENARIOS = {
+    each.name: each
+    for each in (
+        SINGLE,
+        PAIR,
+        Scenario("relayed", "one server, relayed", is_relayed=True),
+        Scenario("relayed-pair", "a pair, relayed", 2, is_relayed=True),
+        Scenario("routed-pair", "a pair 20 ms apart, relayed", 2, is_relayed=True, is_routed=True),
+        Scenario("ipv6", "DHCPv6, one server", is_ipv6=True),
+        Scenario("ipv6-pair", "DHCPv6, a pair", 2, is_ipv6=True),
+        DNS,
+    )
+}
