@@ -241,6 +241,9 @@ def test_a_server_without_ipv6_subnets_loads_no_dhcpv6_until_a_peer_shares_one(s
     subprocess.run([*ctl, "config", "apply", str(tmp_path / "shared.toml")], check=True)
     wait(lambda: "dhcp6-link-up" in second.read_log(), "DHCPv6 at the peer")
     bound(Client(site, 2, 0, "dhclient"))
+    site.run(1, "echo 1 > /proc/sys/net/ipv6/conf/lan0/disable_ipv6")
+    wait(lambda: "dhcp6-link-down" in problems(second), "the problem")
+    assert "client-link-down" not in problems(second)
 
 
 @pytest.mark.parametrize("site", [1], indirect=True)

@@ -26,6 +26,7 @@ from ddhcp.core.records import StoredLease
 from ddhcp.daemon.links.dhcp6 import advertisements
 from ddhcp.daemon.links.dhcp6.links6 import Links6
 from ddhcp.daemon.links.dhcp6.prefix_routes import COMPARE_EVERY_S, PrefixRoutes
+from ddhcp.daemon.links.dhcp6.raw_sender import ipv6_packet
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL, RouteTable
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
@@ -117,6 +118,17 @@ def test_clients_come_with_the_source_of_their_frames_and_are_answered(site: Sit
             assert (got.data, got.source, got.port) == (SOLICIT, number(link_local(machine)), 546)
             assert (got.is_multicast, got.mac.hex(":")) == (True, mac(machine))
             assert driver.answer(sock, got) == (link_local(SERVER), 547)
+
+
+def test_a_host_with_the_same_address_in_a_vlan_is_not_mistaken_for_a_client(site: Site, driver: Driver) -> None:
+    addresses = IPv6Address(link_local(CLIENT)).packed, IPv6Address("ff02::1:2").packed
+    packet = ipv6_packet(*addresses, socket.IPPROTO_UDP, struct.pack("!4H", 546, 547, 12, 0) + SOLICIT)
+    with kernel.entered(site.namespace(OTHER)), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as sock:
+        for source, tag in (("020000000001", ""), ("0200000000ff", "81000005")):
+            sock.sendto(bytes.fromhex(f"333300010002{source}{tag}86dd") + packet, ("lan0", 0))
+    driver.fed.clear()
+    driver.wait(lambda: driver.fed, "the message")
+    assert [event.mac.hex(":") for event in driver.fed if isinstance(event, e.Dhcp6Received)] == [mac(CLIENT)]
 
 
 def test_a_relay_is_answered_from_the_address_that_it_asked(site: Site, driver: Driver) -> None:

@@ -161,12 +161,22 @@ def _run(
         log.write(
             logging.INFO,
             "started",
-            {"version": __version__, "pool": str(config.pool), "block_size": config.pool.block_size},
+            {
+                "version": __version__,
+                "pool": _pool_text(settings, config, clients),
+                "block_size": config.pool.block_size,
+            },
         )
         is_clean_exit = loop.run(lambda: _on_ready(background, service))
     if loop.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
         wait_for_termination()
     return 0 if is_clean_exit else 1
+
+
+def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
+    """Name the IPv4 pool or, on an IPv6-only server, the first subnet."""
+    is_ipv6_only = config.policy.subnets6 and not clients and not schema.expects_ipv4(settings)
+    return str(config.policy.subnets6[0].network if is_ipv6_only else config.pool)
 
 
 def _preload_modules(settings: Settings, identity: Identity) -> None:

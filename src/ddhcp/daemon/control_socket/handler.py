@@ -120,7 +120,7 @@ class ControlHandler:
             routed_port_error=self._links.peers.port_error,
             peers_unresolved=self._links.peers.unresolved(),
             client_interfaces=tuple(up),
-            clients_missing=tuple(name for name in self._links.client_names if name not in (*up, *waiting)),
+            clients_missing=tuple(self._links.clients_missing()),
             clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
             dhcp6=self._links.dhcp6_status(),

@@ -104,6 +104,12 @@ class Links:
         states = self._states.by_name
         return sorted([*self._clients, *(name for name in self.dhcp6_status().up if states.get(name) == _IPV6_ONLY)])
 
+    def clients_missing(self) -> list[str]:
+        """The names of the unusable client interfaces, except those whose only fault :meth:`dhcp6_status` explains."""
+        explained = [name for name in self.dhcp6_status().down if self._states.by_name.get(name) == _IPV6_ONLY]
+        others = {*self.clients_up(), *self.clients_without_policy(), *explained}
+        return [name for name in self.client_names if name not in others]
+
     def dhcp6_status(self) -> Dhcp6Status:
         """The state of DHCPv6 on the client interfaces."""
         status, routes = Dhcp6Status() if self._links6 is None else self._links6.status(), self.prefix_routes
