@@ -543,6 +543,7 @@ def test_a_restart_does_not_revive_an_expired_lease():
     (client,) = lan.arrive(1)
     lan.run_for(3610)
     lan.start(1)
+    lan.run_for(100)
     assert lan.storing(lan.held[client]) == []
 
 
@@ -554,3 +555,15 @@ def test_crashes_in_turn_prolong_a_lease_by_one_slack_at_most():
         lan.start(1)
     lan.run_for(2000)
     assert lan.disks[0].leases[lan.held[client]].state == "expired"
+
+
+def test_a_server_that_was_stopped_learns_the_renewals_that_it_missed():
+    lan = VirtualLan(pool=POOL, lease_time_s=3600)
+    clients = lan.arrive(2, at=0) + lan.arrive(2, at=1)
+    lan.stop(0)
+    lan.run_for(3000)
+    lan.renew(clients)
+    lan.run_for(60)
+    lan.start(0)
+    lan.run_for(1000)
+    assert not lan.logged("lease-expired")

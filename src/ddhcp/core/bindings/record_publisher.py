@@ -61,14 +61,18 @@ class Publisher(Component):
         self.save(address)
         self.send(address, now)
 
+    def drop_slack(self, lease: Lease) -> None:
+        """Store the exact expiry of a lease whose row covers later renewals."""
+        if lease.held_until > lease.expires_at:
+            lease.cover(lease.granted_s, 0)
+            self.save(lease.address)
+
     def report_expiries(self, now: float) -> None:
         """Store the exact expiry of each lease, and send those that a restart may have prolonged here alone."""
         for lease in self._leases:
             if lease.state is not LEASED:
                 continue
-            if lease.held_until > lease.expires_at:
-                lease.cover(lease.granted_s, 0)
-                self.save(lease.address)
+            self.drop_slack(lease)
             if lease.expires_at > lease.renewed_at + lease.term_s + 1:
                 self.send(lease.address, now)
 

@@ -186,9 +186,9 @@ class Termination(Component):
         self._agreement.run(now)
         while (lease := self._leases.pop_expired(now)) is not None:
             if lease.state is LEASED:
+                if self._replica_sets.at(lease.address).peers:  # or a restart would revive it there
+                    self._publisher.drop_slack(lease)
                 self._agreement.suspend(lease, "expired")
-                if self._replica_sets.at(lease.address).peers:  # or a restart would revive it there, by its row's slack
-                    self._publisher.save(lease.address)
             elif lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
                 self._context.internal_events.append(AddressesFree())

@@ -11,9 +11,9 @@ from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
 from ..ownership.peer_claims import PeerClaims
 from ..records import StoredMember, StoredReplicaSet
-from ..state.blocks import BlockState
+from ..state.blocks import TRANSIT_S, BlockState
 from ..state.component import Component, State
-from ..state.lease import SELF
+from ..state.lease import LEASED, SELF
 from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
 from .data_loss import DataLoss
 from .lease_sync import Channels
@@ -202,6 +202,8 @@ class SyncReceiver(Component):
             update.answers = section.asks
             if section.digest != self._encoder.digest(index):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
+            elif not replicas.has_active(peer.address):
+                update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
         if section.answers:
             if section.answers == replicas.round:
                 self._on_compared(replicas, peer, section.flags)
@@ -213,6 +215,14 @@ class SyncReceiver(Component):
             self._replica_sets.compare(replicas)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
+
+    def _renewed_without(self, replicas: ReplicaSet, peer: Peer) -> list[int]:
+        """Return the addresses that were renewed while a rejoining member was down. The digest does not show them."""
+        lost_at = replicas.members[peer.address].lost_at
+        if lost_at is None:
+            return []
+        running = [lease for lease in self._leases.in_block(replicas.index) if lease.state is LEASED]
+        return [x.address for x in running if max(x.renewed_at, x.expires_at - x.granted_s) > lost_at - TRANSIT_S]
 
     def _on_compared(self, replicas: ReplicaSet, peer: Peer, flags: int) -> None:
         """Apply what a member reports at the end of the current comparison."""
