@@ -229,3 +229,11 @@ class LeaseTableMachine(RuleBasedStateMachine):
 
 TestLeaseTable = LeaseTableMachine.TestCase
 TestLeaseTable.settings = settings(max_examples=60, stateful_step_count=40, deadline=None)
+
+
+def test_a_clients_running_lease_is_found_before_its_former_one():
+    table = LeaseTable(AddressPlan(POOL, Policy()))
+    table.add_block(1, SELF)
+    running = table.bind(POOL.first_address(1), identity(1, False), chaddr(1), LeaseState.LEASED, 500.0)
+    table.bind(running.address + 1, identity(1, False), chaddr(1), LeaseState.KEPT, 400.0)
+    assert table.in_scope(0, identity(1, False), chaddr(1)) is running

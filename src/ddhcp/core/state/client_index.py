@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from .lease import ASSIGNED, HELD, OFFERED, Lease, belongs, canonical_identity, duplicate_identity
+from .lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, Lease, belongs, canonical_identity, duplicate_identity
 
 MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
 _NO_CHADDR: Final = bytes(16)  # as with InfiniBand (RFC 4390); such clients are indexed by identity alone
@@ -34,6 +34,9 @@ class ClientIndex:
         """Return this client's binding, of any state."""
         lease = self._by_identity.get(canonical_identity(identity))
         if lease is not None:
+            if lease.state is KEPT:  # replicas and the store may bring a client's former address after its present one
+                several = self._several.get(canonical_identity(identity), {})
+                lease = next((each for each in several.values() if each.state is LEASED), lease)
             duplicate = self._by_identity.get(duplicate_identity(identity, chaddr)) if lease.chaddr != chaddr else None
             return lease if duplicate is None else duplicate
         lease = self._by_chaddr.get(chaddr)
