@@ -128,6 +128,7 @@ class Client(LeaseClient[Answer]):
 
     def go_off(self) -> None:
         self.waiting_since = self.discovered_at = None
+        self.world.service_reports.forget(self)  # a late offer goes unseen
         super().go_off()
 
     def leave(self, releases: bool) -> None:

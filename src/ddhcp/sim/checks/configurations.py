@@ -59,6 +59,10 @@ class Configurations:
         is_edited = self.edited_at > -math.inf
         return is_edited and not all(segment.is_first_choice(client, address) for segment in self.in_force(client))
 
+    def awaits_reservation(self, client: int, address: int) -> bool:
+        """Return whether a node reserves another address for a client, whose lease is then short so that it moves."""
+        return any(segment.reserved_for(client) not in (None, address) for segment in self.in_force(client))
+
     def acknowledged(self, client: Client) -> None:
         """Check the address in an ACK to a simulated client."""
         segments = self.in_force(client.number)

@@ -9,21 +9,27 @@ from ..observer import Observer
 from ..trace import describe
 from .availability import Availability
 
+IN_FLIGHT_S = 2.0  # after a client's message, its lease may still be on the way to the replicas
 
-def check_health(observer: Observer, availability: Availability) -> None:
-    """Compare each server's reported redundancy with the simulated faults. Call before connectivity changes."""
+
+def check_health(observer: Observer, availability: Availability, asked_at: float) -> None:
+    """Compare each server's reported redundancy with the simulated faults. Call before connectivity changes.
+
+    ``asked_at``: when a client last sent a message.
+    """
+    is_calm = observer.engine.now > asked_at + IN_FLIGHT_S
     if availability.stable_s < availability.sync_s or observer.engine.now < availability.upgraded_at:
         return
     if availability.has_failing_disk:
         return  # a server notices that only when it next writes
     for host in availability.hosts:
         if host.number in availability.working_since and isinstance(host.node, Node):
-            error = _misreport(host.node.inspect.redundancy(host.now()), host.number, availability)
+            error = _misreport(host.node.inspect.redundancy(host.now()), host.number, availability, is_calm)
             if error:
                 observer.violation("I18", f"n{host.number} {error}")
 
 
-def _misreport(view: RedundancyView, number: int, availability: Availability) -> str:
+def _misreport(view: RedundancyView, number: int, availability: Availability, is_calm: bool) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
     # A clone has the identity of its original until it has worked for a moment.
@@ -36,7 +42,7 @@ def _misreport(view: RedundancyView, number: int, availability: Availability) ->
     existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
     if availability.is_all_current and (ghosts := [x.address for x in view.peers if x.address not in existing]):
         return f"lists {describe(ghosts)}, which is retired or never was another server"
-    if availability.is_complete and view.unreplicated:
+    if availability.is_complete and is_calm and view.unreplicated:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
     is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
     if is_intact and (view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)):

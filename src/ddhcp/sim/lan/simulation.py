@@ -54,6 +54,7 @@ class LanSimulation(World):
         }
         self._lost_disks: set[int] = set()
         self._crashed: set[int] = set()
+        self._asked_at = 0.0
         self._link_rng = self.stream("client networks")
 
     def schedule(self) -> None:
@@ -66,7 +67,7 @@ class LanSimulation(World):
             client.stop_random_actions()
         if advance("liveness", self.now + self.setup.longest_lease_s + self._availability.sync_s):
             self._continuity.check_replicas()
-            check_health(self.observer, self._availability)
+            check_health(self.observer, self._availability, self._asked_at)
             self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
 
     # --- servers --------------------------------------------------------------------------------
@@ -74,7 +75,7 @@ class LanSimulation(World):
     def connectivity_changed(self) -> None:
         self._continuity.check_replicas()
         self._continuity.check_releases()
-        check_health(self.observer, self._availability)
+        check_health(self.observer, self._availability, self._asked_at)
         for checker in self._allocation.values():
             checker.checkpoint()
         self._availability.update(self.unplugged)
@@ -166,7 +167,7 @@ class LanSimulation(World):
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment, servers = self._segments[client.number], self._reachable(client)
-        source = message.ciaddr
+        source, self._asked_at = message.ciaddr, self.now
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]
         elif segment.is_relayed:
