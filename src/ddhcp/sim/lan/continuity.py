@@ -98,8 +98,9 @@ class ContinuityChecker:
             if last.address != client.address:
                 if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
                     self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
-            elif last.is_full_length and share < FULL_LENGTH and granter in self._prolonging(responsible):
-                if not self._configurations.awaits_reservation(client.number, last.address):
+            elif last.is_full_length and share < FULL_LENGTH:
+                is_interim = self._configurations.awaits_reservation(client.number, last.address)
+                if granter in self._prolonging(responsible) and not is_interim:
                     text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
                     self._observer.violation("I16", text, address=last.address)
         knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()
