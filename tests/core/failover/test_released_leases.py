@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.dhcp import constants as c
 from support.virtual_lan import LEASE_S, VirtualLan
 
 
@@ -68,3 +69,37 @@ def test_a_release_at_a_silent_server_does_not_end_a_later_lease(restarts):
     lan.feed(0, e.StoreHealth(True))
     lan.run_for(130)
     assert lan.storing(lan.held[client]) == [0, 1, 2]
+
+
+def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
+    lan = VirtualLan(3)
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.stop(2)
+    lan.cut = lambda sender, receiver: True
+    lan.give_back(client, at=0)
+    lan.start(1)  # it cannot tell whether it renewed the lease before this
+    heal(lan)
+    lan.start(2)
+    lan.run_for(60)
+    assert lan.storing(lan.held[client]) == []
+    assert is_withheld(lan, client)
+
+
+@pytest.mark.parametrize("at", [0, 1])
+def test_a_client_with_a_lease_from_each_side_of_a_partition_is_offered_the_one_that_it_names(at):
+    lan = VirtualLan()
+    lan.partition()
+    held = [lan.boot(1, side) and lan.held[1] for side in (0, 1)]
+    heal(lan)
+    assert [lan.exchange(c.DISCOVER, 1, at, options=[(50, address)]).yiaddr for address in held] == held
+
+
+def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
+    lan, client = released_beyond_a_cut()
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.start(1)
+    heal(lan)
+    lan.stop(1)
+    lan.start(0)
+    assert is_withheld(lan, client)

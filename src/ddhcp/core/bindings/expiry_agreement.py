@@ -51,7 +51,7 @@ class ExpiryAgreement(Component):
             self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
         agreed_by = lease.agreed_by or ()
         if all(peer.address in agreed_by for peer in replicas.peers):
-            if not_before <= now:
+            if not_before <= now and (lease.doubted_at is None or lease.expires_at <= now):
                 self._free(lease, replicas, now)
             return
         is_due = is_released or (not_before <= now and self._replica_sets.is_leader(replicas))
@@ -102,16 +102,17 @@ class ExpiryAgreement(Component):
             self.cancel(lease, now)
             return
         self._leases.extend(lease, now + record.remaining_s)
-        if lease.released_at is not None and self._may_have_returned(lease.released_at, record, now):
+        released_at = lease.released_at
+        if released_at is not None and (lease.doubted_at is not None or self._may_follow(released_at, record, now)):
+            lease.doubted_at = released_at
             self.cancel(lease, now)
         elif lease.agreed_by is not None and member not in lease.agreed_by:
             lease.agreed_by = (*lease.agreed_by, member)
             self.advance(lease, now)
 
-    def _may_have_returned(self, released_at: float, record: AddressRecord, now: float) -> bool:
-        """Return whether a member can have granted a lease after its release. A wall clock is no proof against that."""
-        context = self._context
-        is_measured = released_at >= max(context.started_at, context.absence.clock_resumed_at)
+    def _may_follow(self, released_at: float, record: AddressRecord, now: float) -> bool:
+        """Return whether a member's last grant can be later than a release, so that the client may have come back."""
+        is_measured = released_at >= self._context.absence.clock_resumed_at
         return not is_measured or record.granted_ago_ms / 1000 < (now - released_at) * (1 + DRIFT)
 
     def propose_again(self, lease: Lease, record: AddressRecord, now: float) -> None:
@@ -119,6 +120,12 @@ class ExpiryAgreement(Component):
         lease.agreed_by, lease.has_agreed = None, bool(record.flags & wire.HAS_AGREED)
         self._leases.extend(lease, now + record.remaining_s)
         self._publisher.save(lease.address)
+        if record.state == wire.RECORD_LEASED or lease.released_at is not None:
+            self.on_release_missed(lease)
+
+    def on_release_missed(self, lease: Lease) -> None:
+        """Tell a member of a release that it has missed, also if the proposal was withdrawn in doubt."""
+        lease.released_at = lease.last_release()
         self._replica_sets.to_review[self._context.pool.index_of(lease.address)] = None
 
     def cancel(self, lease: Lease, now: float) -> None:

@@ -104,7 +104,8 @@ class RecordMerger(Component):
 
     def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a record is of a binding that was released here, and shows no grant after that."""
-        if ours.released_at is None or ours.state is not KEPT or not belongs(ours, record.identity, record.chaddr):
+        released_at = ours.last_release()
+        if released_at is None or ours.state is not KEPT or not belongs(ours, record.identity, record.chaddr):
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
@@ -112,7 +113,7 @@ class RecordMerger(Component):
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
-        return granted_at <= ours.released_at
+        return granted_at <= released_at
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:
@@ -184,6 +185,7 @@ class RecordMerger(Component):
         granted_at = now - record.granted_ago_ms / 1000
         # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
         if self._release_stands(lease, record, now):
+            self._agreement.on_release_missed(lease)
             return
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:

@@ -12,7 +12,7 @@ from ..events import Start
 from ..ownership.own_blocks import OwnBlocks
 from ..policy import LONGEST_GRANT_S
 from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
-from ..state.blocks import TRANSIT_S, BlockState
+from ..state.blocks import BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
@@ -91,7 +91,7 @@ class Restorer(Component):
                 lease.state = KEPT
                 lease.expires_at += with_margin_s(row.granted_s) - row.granted_s
         elif row.released_at is not None:
-            lease.released_at = min(row.released_at, now - TRANSIT_S)  # before the start, by any clock
+            lease.released_at = lease.doubted_at = min(row.released_at, now)  # the wall clock may have been set
         return lease
 
     def change_identity(self, former: NodeIdentity, now: float, *, is_running: bool) -> None:

@@ -65,7 +65,7 @@ class Termination(Component):
             self._end_early(lease, now - 2 * TRANSIT_S if is_delayed else now, now)
 
     def _end_early(self, lease: Lease, released_at: float, now: float) -> None:
-        lease.released_at, lease.agreed_by = released_at, None
+        lease.released_at, lease.doubted_at, lease.agreed_by = released_at, None, None
         self._agreement.advance(lease, now)
         if self._leases.binding(lease.address) is not None:
             self._publisher.save(lease.address)

@@ -56,13 +56,14 @@ class Lease:
     ``since``: when the binding began, None if unknown.
     ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
-    ``released_at``: grants before this time are void.
+    ``released_at``: grants before this time are void. ``doubted_at``: the same, if a later grant cannot be ruled out;
+        the address then waits for the expiry.
     ``agreed_by``: the members that accepted this node's proposal to end the binding; None without a proposal.
     """
 
     __slots__ = (
-        "address", "agreed_by", "chaddr", "expires_at", "fqdn_flags", "granted_at", "granted_s", "has_agreed",
-        "held_until", "hostname", "identity", "is_pending", "moved_at", "place",
+        "address", "agreed_by", "chaddr", "doubted_at", "expires_at", "fqdn_flags", "granted_at", "granted_s",
+        "has_agreed", "held_until", "hostname", "identity", "is_pending", "moved_at", "place",
         "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
     )  # fmt: skip
 
@@ -81,6 +82,7 @@ class Lease:
         self.is_pending = self.has_agreed = False
         self.agreed_by: tuple[NodeIdentity, ...] | None = None
         self.released_at: float | None = None
+        self.doubted_at: float | None = None
         self.since: float | None = None
         self.renewed_at = self.granted_at = self.moved_at = -math.inf
         self.place = SELF
@@ -89,6 +91,10 @@ class Lease:
     def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
+
+    def last_release(self) -> float | None:
+        """Return when the client released the lease, even if a later grant cannot be ruled out."""
+        return self.doubted_at if self.released_at is None else self.released_at
 
     def describe(self, hostname: bytes, relay_info: bytes, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""
@@ -108,7 +114,7 @@ class Lease:
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
             self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
-            self.released_at if self.state is KEPT else None,
+            self.last_release() if self.state is KEPT else None,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:

@@ -361,7 +361,7 @@ class LeaseTable(FreeAddresses):
                 lease.held_until = 0.0  # the stored row covers only renewals of a running lease
             self._count(lease, lease.state, state)
             lease.state, lease.expires_at = state, expires_at
-            lease.agreed_by = lease.released_at = None
+            lease.agreed_by = lease.released_at = lease.doubted_at = None
             lease.has_agreed = False
         if hostname and hostname != lease.hostname:
             lease.held_until = 0.0

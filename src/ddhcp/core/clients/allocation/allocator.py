@@ -12,7 +12,7 @@ from ...ownership.block_claiming import BlockClaimer
 from ...ownership.claim_arbitration import is_late
 from ...safeguards import Safeguard
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED, KEPT, OFFERED, SELF, Lease
+from ...state.lease import ASSIGNED, KEPT, LEASED, OFFERED, SELF, Lease
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
@@ -68,6 +68,10 @@ class Allocator(Component):
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is None or not self._context.has(_ONE_ADDRESS):
             return None
+        named = self._leases.at(exchange.request.requested_address or lease.address)
+        if named is not None and named is not lease and named.state is LEASED and named.chaddr == exchange.chaddr:
+            # After a partition a client may have two leases. It names the one that it uses.
+            lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
         if lease.state is KEPT and self._leases.is_reserved(lease.address):
             return None
         if self._conflicts.is_duplicate(exchange, lease, now, split=True):
