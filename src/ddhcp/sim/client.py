@@ -50,6 +50,9 @@ class World(Protocol):
     def moved(self, client: Client) -> None:
         """Record that a simulated client with a lease roamed."""
 
+    def went_off(self, client: Client) -> None:
+        """Record that a simulated client stopped listening."""
+
     def offered(self, client: Client) -> None:
         """Record an OFFER for the simulation's checks."""
 
@@ -128,7 +131,7 @@ class Client(LeaseClient[Answer]):
 
     def go_off(self) -> None:
         self.waiting_since = self.discovered_at = None
-        self.world.service_reports.forget(self)  # a late offer goes unseen
+        self.world.went_off(self)
         super().go_off()
 
     def leave(self, releases: bool) -> None:

@@ -230,6 +230,10 @@ class World:
         """Record that a simulated client with a lease roamed."""
         self.recorder.roamed(client.number, client.address)
 
+    def went_off(self, client: Client) -> None:
+        """Record that a simulated client stopped listening, so that it will miss a late offer."""
+        self.service_reports.forget(client)
+
     def offered(self, client: Client) -> None:
         """Record an OFFER for the simulation's checks."""
         self.service_reports.offered(client)
