@@ -275,6 +275,10 @@ class Orphans(Component):
 
     def on_yielded(self, block: Block) -> None:
         """Keep an address block quarantined for its known leases after yielding it to another claimant."""
+        replicas, plan = self._replica_sets.get(block.index), self._leases.plan
+        taken = [lease.address for lease in self._leases.in_block(block.index) if lease.state in TAKEN]
+        if replicas is not None and not replicas.epoch and all(plan.reservation(x) is not None for x in taken):
+            return  # never claimed, and reserved addresses need no claim; a quarantine would deny the winner consent
         block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.clock_stopped_s)
 
     # --- new owner --------------------------------------------------------------------------------

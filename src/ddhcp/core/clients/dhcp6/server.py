@@ -170,7 +170,9 @@ class Server6(Component):
             transaction.is_preferred = not slots or self._load_balancer.is_preferred(transaction.duid, slots[0], now)
         if request.kind == c.SOLICIT:  # if every server committed, each would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
-            transaction.commits = is_rapid and transaction.is_preferred
+            # Partners whose ranges differ may disagree about who is preferred.
+            is_agreed = not any(peer.differences for peer in self._peers.partners.values() if not peer.is_unreachable)
+            transaction.commits = is_rapid and transaction.is_preferred and is_agreed
         for each in list(transaction.associations):
             if not each.is_done:
                 self.associations.begin(transaction, each, now)

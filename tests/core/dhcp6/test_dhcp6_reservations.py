@@ -1,0 +1,57 @@
+"""DHCPv6 hosts get what is reserved for them, and are bound only once."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core.policy import Policy, Reservation
+from ddhcp.dhcp6 import constants as c
+from support.dhcp6 import NA, SUBNET, Lan6, address, addresses, prefix, valid
+from support.virtual_lan import mac
+
+ADDRESS, PREFIX = "2001:db8:1::77", "2001:db8:2000::/56"
+
+
+def host():
+    return Reservation((mac(1),), address6=address(ADDRESS), prefix6=prefix(PREFIX))
+
+
+def test_a_reload_without_a_change_takes_nothing_away():
+    lan = Lan6(policy=Policy(subnets6=(SUBNET,), reservations=(host(),)))
+    client = lan.client()
+    assert client.boot() == [ADDRESS, PREFIX]
+    lan.edit(reservations=(host(),))
+    assert client.renew() == client.boot() == [ADDRESS, PREFIX]
+
+
+def test_a_repeated_renew_does_not_undo_the_move_to_a_reserved_address():
+    """The client acts on the first Reply alone."""
+    lan = Lan6()
+    client = lan.client(kinds=(NA,))
+    client.boot()
+    lan.edit(reservations=(host(),))
+    assert [valid(client.send(c.RENEW), NA) for _ in range(2)] == [[ADDRESS]] * 2
+
+
+@pytest.mark.parametrize("edited", [0, 1])
+def test_partners_with_different_ranges_do_not_both_commit(edited):
+    """The second binding would end the first, which the client may use."""
+    subnet = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),))
+    lan = Lan6(policy=Policy(subnets6=(subnet,), rapid_commit=True))
+    lan.edit(edited, subnets6=(replace(subnet, ranges=(addresses("2001:db8:1::200", "2001:db8:1::2ff"),)),))
+    for _ in range(8):
+        lan.client(kinds=(NA,), options={c.OPT_RAPID_COMMIT: b""}).send(c.SOLICIT)
+        lan.run_for(2)
+        assert sum(message.kind == c.REPLY for _, message in lan.answers6) <= 1
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_servers_that_claim_its_block_together_all_offer_a_reserved_address(seed):
+    hosts = [Reservation((mac(n),), address6=address(ADDRESS) + n) for n in (1, 2)]
+    lan = Lan6(3, seed=seed, policy=Policy(subnets6=(SUBNET,), reservations=tuple(hosts)))
+    lan.jitter_s = 0.1
+    assert lan.client(kinds=(NA,)).boot() == ["2001:db8:1::78"]
+    lan.run_for(60)
+    second = lan.client(kinds=(NA,))
+    for second.at in range(3):
+        assert valid(second.send(c.SOLICIT), NA) == ["2001:db8:1::79"]
