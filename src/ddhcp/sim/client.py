@@ -12,6 +12,7 @@ from typing import Protocol
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp_client import ClientState, LeaseClient
+from .checks.addresses import AddressChecker
 from .client_behaviour import Behaviour, Oddities
 from .engine import Engine, Timer
 from .machine import Host
@@ -27,6 +28,7 @@ class World(Protocol):
 
     engine: Engine
     observer: Observer
+    addresses: AddressChecker
     gone: set[int]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
@@ -58,6 +60,9 @@ class World(Protocol):
 
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         """Record an ACK that ``host`` sent and ``granter`` approved. ``client_state``: before the ACK."""
+
+    def confirmed(self, client: Client) -> None:
+        """Record that a server confirmed the link of a DHCPv6 client."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""

@@ -6,6 +6,7 @@ import math
 import random
 import traceback
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Protocol
 
 from ..core import Node, NodeConfig
@@ -13,6 +14,7 @@ from ..core import effects as f
 from ..core import events as e
 from ..core.errors import InvariantError
 from ..core.views import BlockView
+from ..dhcp6.constants import ALL_SERVERS
 from ..primitives.identifiers import BlockIndex
 from .disk import Disk
 from .engine import Engine, Timer
@@ -23,10 +25,9 @@ from .older_releases import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
-from .topology import routed_address_of
+from .topology import MESH_LINK, client_link6, routed_address_of
 from .trace import describe
 
-CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
 CHECK_EVERY = 200  # events between the checks of a node's own invariants, which read all its tables
@@ -102,8 +103,7 @@ class DdhcpHost(Host):
         self.observer.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
         if DURABLE_STORE in self.setup.without:
             self.disk = Disk()
-        for link in self._client_links():
-            self.feed(e.ClientLinkUp(link))
+        self._announce_client_links()
         self.feed(self.disk.start_event())
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
@@ -119,11 +119,22 @@ class DdhcpHost(Host):
         """Whether the release that was started last shares its leases with the current one."""
         return self.release is None or self.release.replicates
 
+    def _announce_client_links(self) -> None:
+        for link in self._client_links():
+            self.feed(e.ClientLinkUp(link))
+        for link6 in self._client_links6():
+            self.feed(e.ClientLink6Up(link6))
+
+    def _client_links6(self) -> list[e.ClientLink6]:
+        if self.setup.lan is not None:
+            return self.setup.lan.client_links6(self.number, self.mac, self.address)
+        return [client_link6(MESH_LINK, x.prefix, 1, self.mac, self.address) for x in self.setup.ipv6[:1]]
+
     def _client_links(self) -> list[e.ClientLink]:
         if self.setup.lan is not None:
             return self.setup.lan.client_links(self.number, self.mac)
         # All nodes of a mesh have the same address, so that a client can renew wherever it is.
-        return [e.ClientLink(CLIENT_LINK, self.setup.pool.prefix + 1, 8, self.mac)]
+        return [e.ClientLink(MESH_LINK, self.setup.pool.prefix + 1, 8, self.mac)]
 
     def thaw(self, seconds: float) -> None:
         # Nothing can protect against a release that does not notice a frozen clock, so its clock keeps running.
@@ -172,8 +183,7 @@ class DdhcpHost(Host):
         self.mac = self.mac_in_id = mac_of(self.number, self._macs)
         self.address = address_of(self.number, self._macs)
         self.network.attach(self)
-        for link in self._client_links():
-            self.feed(e.ClientLinkUp(link))
+        self._announce_client_links()
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
 
@@ -212,7 +222,7 @@ class DdhcpHost(Host):
         return self.node.own_blocks(self.now()) if self.node is not None else set()
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
-        self.receive_on(CLIENT_LINK, data, source, destination)
+        self.receive_on(MESH_LINK, data, source, destination)
 
     def receive_on(self, link: str, data: bytes, source: int, destination: int) -> None:
         """Receive a DHCP datagram on a client interface."""
@@ -222,6 +232,12 @@ class DdhcpHost(Host):
             self._read_later(lambda late_s: e.DhcpReceived(link, data, source, destination, late_s))
         else:
             self.feed(e.DhcpReceived(link, data, source, destination))
+
+    def receive_dhcp6(self, event: e.Dhcp6Received) -> None:
+        if self.is_paused:
+            self._read_later(lambda late_s: replace(event, waited_s=late_s))
+        else:
+            self.feed(event)
 
     def _read_later(self, read: Callable[[float], e.Event]) -> None:
         """Queue a datagram of a paused process. ``read`` builds the event from the time spent in the queue."""
@@ -406,6 +422,11 @@ class DdhcpHost(Host):
         if isinstance(effect, f.SendDhcp):
             if not self.realm.send_to_server(self, effect):
                 self.reply(effect.payload)
+        elif isinstance(effect, f.SendDhcp6):
+            if effect.address == ALL_SERVERS:
+                self.realm.send_to_servers6(self, effect)
+            else:
+                self.reply6(effect.payload)
         elif isinstance(effect, f.ProbeAddress):
             mac = self.realm.who_has(self, effect.address)
             if mac is not None:

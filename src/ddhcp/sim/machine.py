@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from .. import dhcp6
 from ..core import events as e
-from ..core.effects import SendDhcp
+from ..core.effects import SendDhcp, SendDhcp6
 from ..dhcp import Message
 from ..primitives.identifiers import BlockIndex
 from .clock import HostClock
+from .dhcp6_replies import OPT_ORIGINAL, grants, restated, stored_chaddr
 from .engine import Engine
 from .network import Network
 from .observer import Observer
@@ -37,6 +39,9 @@ class Realm(Protocol):
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
+
+    def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
+        """Deliver a multicast to the other DHCPv6 servers on a client network."""
 
     def who_has(self, host: Host, address: int) -> bytes | None:
         """Return the hardware address that answers an ARP probe, if any."""
@@ -146,6 +151,9 @@ class Host:
         """Receive a datagram from a simulated client."""
         raise NotImplementedError
 
+    def receive_dhcp6(self, event: e.Dhcp6Received) -> None:
+        """Receive a DHCPv6 datagram, if the node has such a socket."""
+
     def owned_blocks(self) -> set[BlockIndex]:
         """Return the address blocks that the node regards as its own; none while it is down."""
         raise NotImplementedError
@@ -182,4 +190,15 @@ class Host:
         """Send a datagram to a simulated client."""
         message = Message.decode(payload)
         granter = self.observer.dhcp_sent(self.number, message)
+        self.realm.answer(self, message, granter)
+
+    def reply6(self, payload: bytes) -> None:
+        """Send a DHCPv6 datagram to a simulated client."""
+        reply, granter = dhcp6.Message.decode(payload), self.number
+        message = restated(reply, 0)
+        message.options[OPT_ORIGINAL] = payload
+        self.observer.dhcp6_sent(self.number, message.chaddr, reply)
+        for ia in reply.ias:
+            for grant in grants(reply, ia):
+                granter = self.observer.dhcp_sent(self.number, grant, stored_chaddr(ia.kind, grant.chaddr))
         self.realm.answer(self, message, granter)

@@ -13,7 +13,7 @@ from typing import TextIO
 
 from ..console import output
 from ..core import ConfigError, PoolError
-from ..core.pool import dotted
+from .addresses import as_text
 from .campaign import Campaign
 from .memory import LARGE_NODES, use_large_pages
 from .options import (
@@ -117,7 +117,7 @@ class _Runner:
     ) -> None:
         self._options = options
         self._campaign = campaign
-        self._trace = AddressFilter(trace, str(options.address)) if trace and options.address else trace
+        self._trace = AddressFilter(trace, options.address) if trace and options.address else trace
         self._lines = lines
         self._comparison = comparison
         self._progress = output.Progress(is_quiet=options.quiet)
@@ -185,7 +185,7 @@ class _Runner:
                 lines += (f"    {line}" for line in violation.context)
         if self._trace is None:
             address = report.violations[0].address
-            only = f" --address {dotted(address)}" if address is not None else ""
+            only = f" --address {as_text(address)}" if address is not None else ""
             lines.append(f"  to reproduce: {reproduce_command(self._options, report.seed)}{only}")
         self._print(*lines)
         if self._options.shrink:

@@ -8,9 +8,11 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from ..core.pool import dotted
+from .. import dhcp6
+from ..core.ipv6.prefix import lease_text
 from ..dhcp import Message
 from ..dhcp import constants as c
+from ..dhcp6.constants import MESSAGE_TYPE_NAMES
 from ..swarm import (
     HEADER_SIZE,
     INQUIRE,
@@ -24,6 +26,7 @@ from ..swarm import (
     decode,
     read_extension,
 )
+from .addresses import as_text, table_key
 from .engine import Engine
 from .setup import Setup
 from .trace import Sink, Trace, describe
@@ -202,13 +205,18 @@ class Observer:
 
     # --- to clients -----------------------------------------------------------------------------
 
-    def dhcp_sent(self, number: int, message: Message) -> int:
-        """Record a reply to a simulated client, and return the node that approved it."""
-        self.trace.add(number, message.chaddr + message.yiaddr.to_bytes(4, "big") + bytes((message.message_type,)))
+    def dhcp_sent(self, number: int, message: Message, known_as: bytes = b"") -> int:
+        """Record a reply to a simulated client, and return the node that approved it.
+
+        ``known_as``: the client's hardware address between nodes, if that is not the one in the reply.
+        """
+        self.trace.add(
+            number, message.chaddr + table_key(message.yiaddr).to_bytes(4, "big") + bytes((message.message_type,))
+        )
         granter = number
         kind = message.message_type
         if kind == c.ACK:
-            granter = self._granters.pop((message.xid, message.chaddr), number)
+            granter = self._granters.pop((message.xid, known_as or message.chaddr), number)
             acks = self._acks.setdefault(message.yiaddr, deque(maxlen=4))
             acks.append((self.engine.now, number, message.chaddr, message.lease_time_s))
             for callback in self.on_ack:
@@ -218,8 +226,16 @@ class Observer:
             by = "" if granter == number else f" by n{granter}"
             if message.lease_time_s:
                 by += f" for {message.lease_time_s} s"
-            self.trace.log(f"n{number} > c{client_number(message.chaddr)} {name} {dotted(message.yiaddr)}{by}")
+            self.trace.log(f"n{number} > c{client_number(message.chaddr)} {name} {as_text(message.yiaddr)}{by}")
         return granter
+
+    def dhcp6_sent(self, number: int, chaddr: bytes, reply: dhcp6.Message) -> None:
+        """Trace a DHCPv6 reply with its status codes. Its leases are recorded by :meth:`dhcp_sent`."""
+        if self.trace.is_text:
+            codes = [each for each in (reply.status, *(ia.status for ia in reply.ias)) if each]
+            ended = [lease_text(x.address, x.length) for ia in reply.ias for x in ia.leases if not x.valid_s]
+            details = "".join([*(f" status {code}" for code in codes), *(f" ends {each}" for each in ended)])
+            self.trace.log(f"n{number} > c{client_number(chaddr)} {MESSAGE_TYPE_NAMES[reply.kind]}{details}")
 
     def client_sent(self, client: int, hosts: list[int], message: Message) -> None:
         """Record a simulated client's message."""
@@ -228,7 +244,7 @@ class Observer:
         self.trace.add(client, bytes((kind,)) + message.chaddr)
         if self.trace.is_text:
             requested = message.requested_address or message.ciaddr
-            where = dotted(requested) if requested else ""
+            where = as_text(requested) if requested else ""
             to = ",".join(f"n{host}" for host in hosts) or "nobody"
             self.trace.log(f"c{client} > {to} {_DHCP_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
 

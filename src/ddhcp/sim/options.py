@@ -59,6 +59,14 @@ exit status:
 Parameters that no option sets are drawn from the family and the seed."""
 
 
+def _address(text: str) -> str:
+    """Return an address or prefix in the spelling of traces."""
+    try:
+        return str(ipaddress.IPv6Network(text) if "/" in text else ipaddress.ip_address(text))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
 def build_parser() -> argparse.ArgumentParser:
     """Build the argument parser."""
     parser = argparse.ArgumentParser(
@@ -83,7 +91,7 @@ def build_parser() -> argparse.ArgumentParser:
         help="the longest partition, as a share of the longest that a block claim survives")  # fmt: skip
     add("--without", action="append", default=[], metavar="REMEDY", help="disable a safety mechanism (repeatable)")
     add("--trace", metavar="FILE", help="write one seed's packets and events to FILE ('-' for standard output)")
-    add("--address", type=ipaddress.IPv4Address, metavar="IP", help="trace only this address, faults and peer events")
+    add("--address", type=_address, metavar="IP", help="trace only this address or prefix, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
     add("--compare", metavar="FILE",
         help="compare with earlier runs of the same seeds, written by --json")  # fmt: skip

@@ -10,7 +10,9 @@ from ..core import NodeConfig, Pool
 from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
 from ..core.policy import Policy
 from ..core.safeguards import Safeguard
+from ..primitives.identifiers import BlockIndex
 from ..swarm import Key, KeyRing
+from .addresses import is_ipv6, table_key
 from .client_behaviour import Behaviour
 from .fault import FAULT_KINDS, Fault
 from .topology import Lan, Segment, policy_of
@@ -32,7 +34,8 @@ class Setup:
     Nodes. ``classic``: the share of classic nodes. ``older``: a checkout whose release ``older_share`` of the others
     run. ``foreign_nodes``: nodes of another swarm on the link. ``same_ids``: all have the same node id. ``drift``: the
     maximum relative clock error. ``commit_s``: disk latency. ``without``: disabled remedies. ``has_registry``: blocks
-    are claimed in etcd, without multicast. ``lan``: shared client networks; None for a mesh.
+    are claimed in etcd, without multicast. ``lan``: shared client networks; None for a mesh. ``ipv6``: the segments
+    of a mesh's last clients, which use DHCPv6.
 
     Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``acts_randomly``: whether they act at
     random or only renew. ``behaviour``: one for all; otherwise drawn per client. ``window``: the measured period.
@@ -82,6 +85,7 @@ class Setup:
     lead_time_s: int = DEFAULT_LEAD_TIME_S
     has_oddities: bool = False
     edits: tuple[tuple[Segment, ...], ...] = ()
+    ipv6: tuple[Segment, ...] = ()
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
@@ -100,12 +104,18 @@ class Setup:
 
     @property
     def segments(self) -> tuple[Segment, ...]:
-        """The client networks before any edit. A mesh has one, in which all nodes have the first address."""
+        """The client networks before any edit. A mesh has one link, on which all nodes have the first address."""
         if self.lan is not None:
             return self.lan.segments
         prefix = self.pool.prefix
         addresses = range(prefix + 2, prefix + (1 << 32 - self.pool_prefix_len) - 1)
-        return (Segment(prefix, addresses, self.lease_s, range(self.clients), has_subnet=False),)
+        clients = range(self.ipv6[0].clients.start if self.ipv6 else self.clients)
+        return (Segment(prefix, addresses, self.lease_s, clients, has_subnet=False), *self.ipv6)
+
+    def block_of(self, address: int) -> BlockIndex | None:
+        """Return the block of an address or prefix in a mesh; None for an address of another network."""
+        pool = self.pool
+        return pool.index_of(table_key(address)) if is_ipv6(address) or address in pool else None
 
     @property
     def longest_lease_s(self) -> int:
@@ -163,7 +173,7 @@ class Setup:
             lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
-            policy=policy_of(segments) if self.lan or version else Policy(),
+            policy=policy_of(segments) if self.lan or version or self.ipv6 else Policy(),
             keys=KeyRing(_KEY, (_KEY,)) if self.lan and self.lan.is_routed else None,
             without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
         )

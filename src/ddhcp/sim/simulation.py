@@ -15,6 +15,7 @@ from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecke
 from .checks.service import NakChecker, OfferChecker
 from .checks.storms import StormChecker
 from .client import CLIENT_DELAY_S, Client
+from .client6 import Client6
 from .fault import Fault
 from .fault_injector import FaultInjector
 from .lan.simulation import LanSimulation
@@ -75,7 +76,10 @@ class Simulation(World):
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         if (host := client.host) is not None:
             self.observer.client_sent(client.number, [host.number], message)
-            self.engine.after(CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination)
+            if isinstance(client, Client6):
+                self.engine.after(CLIENT_DELAY_S, host.receive_dhcp6, client.datagram(message))
+            else:
+                self.engine.after(CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination)
             if message.message_type == DISCOVER:
                 self.service_reports.discovered(client, [host])
 
@@ -248,4 +252,4 @@ class Liveness:
             empty = {view.index for view in ours if not view.leased and not view.offered}
             block_size = simulation.setup.pool.block_size
             allowed = 1 + -(-simulation.setup.spare_leases // max(1, block_size - 2))
-            simulation.leaks.empty(host.number, empty, allowed)
+            simulation.leaks.empty(host.number, empty, allowed * len(simulation.setup.segments))

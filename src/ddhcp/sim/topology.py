@@ -3,17 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
-from ..core.events import ClientLink
-from ..core.policy import AddressRange, ClientClass, Network, Policy, Profile, Reservation, Subnet
+from ..core.events import ClientLink, ClientLink6
+from ..core.ipv6.prefix import Prefix, Range6
+from ..core.policy import AddressRange, ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
+from .addresses import as_prefix, is_delegated, is_ipv6, leasables
 
 PREFIX_LEN = 24
 FIRST_SERVER = 2  # host number of server 0 in every network; the router has 1
+MESH_LINK = "client0"
 UPLINK = "uplink"  # the interface on which relayed requests arrive
 UPLINK_PREFIX = 0xC0000200  # 192.0.2.0/24
 FIRST_LOCATION = 0xAC140000  # 172.20.0.0/24; each further server has the next /24
 STATIC_MAC = b"\x02\xff\xff\0\0\x01"  # of the devices that do not use DHCP
 VENDOR_CLASS = b"phone"  # option 60 of the clients that form a class
+LINK_LOCAL = 0xFE80 << 112
+DOCUMENTATION = 0x20010DB8 << 96  # 2001:db8::/32; the next 32 bits of a link's prefix are those of its IPv4 network
+DELEGATED = 0x3FFF << 112  # 3fff::/20, for documentation too (RFC 9637)
+DELEGATED_LENGTH = 56
+MAX_COUNTED = 1024  # addresses of an IPv6 range that the checks count; more are never in use
 
 
 def routed_address_of(number: int) -> bytes:
@@ -31,6 +40,26 @@ def client_chaddr(number: int, generation: int = 0) -> bytes:
     return (b"\x02" + generation.to_bytes(2, "big") + number.to_bytes(3, "big")).ljust(16, b"\0")
 
 
+def duid_of(chaddr: bytes) -> bytes:
+    """Return the DUID-LL (RFC 8415 11.4) of the simulated client with this hardware address."""
+    return b"\0\3\0\1" + chaddr[:6]
+
+
+def network6_of(prefix: int) -> int:
+    """Return the /64 of the link that has an IPv4 network."""
+    return DOCUMENTATION | prefix << 64
+
+
+def usable_addresses6(prefix: int) -> range:
+    """Return the IPv6 addresses for the hosts on the link that has an IPv4 network."""
+    return leasables(network6_of(prefix) + 0x100, 256)
+
+
+def usable_prefixes(prefix: int) -> range:
+    """Return the prefixes for the routers on the link that has an IPv4 network."""
+    return leasables(DELEGATED | prefix << 72, 256, DELEGATED_LENGTH)
+
+
 @dataclass(frozen=True, slots=True)
 class Segment:
     """One network with its dynamic range and clients.
@@ -39,6 +68,8 @@ class Segment:
     ``has_subnet``: it is a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``.
     ``static_address``: that of a device which does not use DHCP, or 0. ``is_remote``: its relay forwards to
     servers in different networks.
+
+    The ``addresses`` may be IPv6 addresses or prefixes (:mod:`.addresses`); ``prefix`` then only names the link.
     """
 
     prefix: int
@@ -51,6 +82,28 @@ class Segment:
     has_subnet: bool = True
     static_address: int = 0
     is_remote: bool = False
+    is_in_mesh: bool = False
+
+    @property
+    def is_ipv6(self) -> bool:
+        """Whether the clients use DHCPv6."""
+        return is_ipv6(self.addresses.start)
+
+    @property
+    def has_prefixes(self) -> bool:
+        """Whether the clients are routers that ask for a delegated prefix."""
+        return is_delegated(self.addresses.start)
+
+    @property
+    def network6(self) -> int:
+        """The /64 of the link."""
+        return network6_of(self.prefix)
+
+    def usable(self, servers: int) -> range:
+        """Return the addresses or prefixes that ranges and reservations on a LAN may have."""
+        if self.is_ipv6:
+            return usable_prefixes(self.prefix) if self.has_prefixes else usable_addresses6(self.prefix)
+        return range(self.prefix + FIRST_SERVER + servers, self.prefix + 255)
 
     def reserved_for(self, client: int) -> int | None:
         """Return a simulated client's reserved address, if it has one."""
@@ -59,7 +112,8 @@ class Segment:
     def open_addresses(self) -> frozenset[int]:
         """Return the addresses that any client may get. Those that end in .0 or .255 are never leased."""
         closed = {self.static_address, *self.class_addresses, *(address for _, address in self.reservations)}
-        return frozenset(x for x in self.addresses if x not in closed and x & 255 not in (0, 255))
+        counted = self.addresses[:MAX_COUNTED] if self.is_ipv6 else self.addresses
+        return frozenset(x for x in counted if x not in closed and x & 255 not in (0, 255))
 
     def allows(self, client: int, address: int) -> bool:
         """Return whether a simulated client may have an address."""
@@ -83,6 +137,8 @@ class Segment:
     @property
     def interface(self) -> str:
         """The interface on which servers receive this network segment's requests."""
+        if self.is_in_mesh:
+            return MESH_LINK
         return UPLINK if self.is_relayed else f"lan{self.prefix >> 8 & 255}"
 
     def server_address(self, number: int) -> int:
@@ -106,20 +162,52 @@ def _as_range(addresses: range) -> AddressRange:
     return AddressRange(addresses[0], addresses[-1])
 
 
+def _as_range6(addresses: range) -> Range6:
+    return Range6(as_prefix(addresses[0]).first, as_prefix(addresses[-1]).first)
+
+
+def _as_pool(prefixes: range) -> PrefixPool:
+    """Return the pool of these prefixes, whose number must be a power of two."""
+    first = as_prefix(prefixes[0])
+    return PrefixPool(Prefix(first.first, first.length - len(prefixes).bit_length() + 1), first.length)
+
+
+def _subnet6(link: list[Segment]) -> Subnet6:
+    """Return the IPv6 subnet for the segments of one link."""
+    return Subnet6(
+        Prefix(link[0].network6, 64),
+        ranges=tuple(_as_range6(x.addresses) for x in link if not x.has_prefixes),
+        prefix_pools=tuple(_as_pool(x.addresses) for x in link if x.has_prefixes),
+        profile=Profile(lease_time_s=link[0].lease_s),
+    )
+
+
+def _reservation(number: int, address: int) -> Reservation:
+    host = partial(Reservation, (client_chaddr(number)[:6],))
+    if is_delegated(address):
+        return host(prefix6=as_prefix(address))
+    return host(address6=as_prefix(address).first) if is_ipv6(address) else host(address=address)
+
+
 def policy_of(segments: tuple[Segment, ...]) -> Policy:
     """Return the ranges, reservations and classes with which servers serve these segments."""
-    reservations = tuple(
-        Reservation((client_chaddr(number)[:6],), address=address)
-        for segment in segments
-        for number, address in segment.reservations
-    )
-    class_ranges = tuple(_as_range(segment.class_addresses) for segment in segments if segment.class_addresses)
+    ipv4, ipv6 = [x for x in segments if not x.is_ipv6], [x for x in segments if x.is_ipv6]
+    links6 = {segment.prefix: [x for x in ipv6 if x.prefix == segment.prefix] for segment in ipv6}
+    ranges = tuple(_as_range(segment.class_addresses) for segment in ipv4 if segment.class_addresses)
+    ranges6 = tuple(_as_range6(segment.class_addresses) for segment in ipv6 if segment.class_addresses)
     return Policy(
-        subnets=tuple(segment.subnet() for segment in segments if segment.has_subnet),
-        ranges=tuple(_as_range(segment.addresses) for segment in segments if not segment.has_subnet),
-        reservations=reservations,
-        classes=(ClientClass("phones", (VENDOR_CLASS,), ranges=class_ranges),) if class_ranges else (),
+        subnets=tuple(segment.subnet() for segment in ipv4 if segment.has_subnet),
+        subnets6=tuple(map(_subnet6, links6.values())),
+        ranges=tuple(_as_range(segment.addresses) for segment in ipv4 if not segment.has_subnet),
+        reservations=tuple(_reservation(*each) for segment in segments for each in segment.reservations),
+        classes=(ClientClass("phones", (VENDOR_CLASS,), ranges=ranges, ranges6=ranges6),) if ranges or ranges6 else (),
+        rapid_commit=bool(ipv6),
     )
+
+
+def client_link6(name: str, prefix: int, host_number: int, mac: bytes, link_local: bytes) -> ClientLink6:
+    """Return a server's IPv6 interface on the link that has an IPv4 network."""
+    return ClientLink6(name, mac, int.from_bytes(link_local, "big"), ((network6_of(prefix) + host_number, 64),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,11 +227,19 @@ class Lan:
         return self.segments[0].is_remote
 
     def client_links(self, number: int, server_link_mac: bytes) -> list[ClientLink]:
-        """Return the client interfaces of one server."""
-        addresses = {segment.interface: segment.server_address(number) for segment in self.segments}
-        links = []
-        for position, (name, address) in enumerate(addresses.items()):
-            is_server_link = position == 0 and not self.has_sync_cable
-            mac = server_link_mac if is_server_link else bytes((6, position)) + server_link_mac[2:]
-            links.append(ClientLink(name, address, PREFIX_LEN, mac))
-        return links
+        """Return the IPv4 client interfaces of one server."""
+        addresses = {x.interface: x.server_address(number) for x in self.segments if not x.is_ipv6}
+        return [ClientLink(name, x, PREFIX_LEN, self._mac(name, server_link_mac)) for name, x in addresses.items()]
+
+    def client_links6(self, number: int, server_link_mac: bytes, link_local: bytes) -> list[ClientLink6]:
+        """Return the IPv6 client interfaces of one server."""
+        addresses = {x.interface: x.server_address(number) for x in self.segments if x.is_ipv6}
+        return [
+            client_link6(name, x & ~255, x & 255, self._mac(name, server_link_mac), link_local)
+            for name, x in addresses.items()
+        ]
+
+    def _mac(self, interface: str, server_link_mac: bytes) -> bytes:
+        position = list(dict.fromkeys(segment.interface for segment in self.segments)).index(interface)
+        is_server_link = position == 0 and not self.has_sync_cable
+        return server_link_mac if is_server_link else bytes((6, position)) + server_link_mac[2:]

@@ -6,13 +6,13 @@ import math
 import random
 from collections.abc import Callable, Sequence
 
-from ..core.effects import SendDhcp
+from ..core.effects import SendDhcp, SendDhcp6
 from ..core.events import DeclarePeerDown, RetirePeer, SwarmReceived
-from ..core.pool import dotted
 from ..dhcp import Message
 from ..dhcp_client import ClientState
 from ..primitives.identifiers import NodeIdentity
 from ..swarm import AddressOrder, SwarmCodec
+from .addresses import as_text
 from .checks.addresses import AddressChecker
 from .checks.configurations import Configurations
 from .checks.offers import RefusedOfferChecker
@@ -20,6 +20,7 @@ from .checks.ownership import IdleTraffic
 from .checks.service_reports import ServiceReportChecker
 from .classic import ClassicHost
 from .client import Client
+from .client6 import Client6
 from .client_behaviour import Behaviour, draw_behaviour, draw_oddities
 from .disk import Disk
 from .engine import Engine
@@ -162,7 +163,9 @@ class World:
 
     def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
         """Create a simulated client that is not yet connected."""
-        client = self.clients[number] = Client(self, number, rng, behaviour)
+        segment = next((x for x in self.setup.segments if x.is_ipv6 and number in x.clients), None)
+        client = Client6(self, number, rng, behaviour, segment) if segment else Client(self, number, rng, behaviour)
+        self.clients[number] = client
         self._by_chaddr[client.chaddr] = client
         return client
 
@@ -217,6 +220,9 @@ class World:
         """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
         return False
 
+    def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
+        """Deliver a multicast to the other DHCPv6 servers on a client network."""
+
     def expired(self, client: Client) -> None:
         """Record that the lease of a running client expired."""
 
@@ -250,6 +256,11 @@ class World:
             self.latencies_s.append(self.engine.now - client.waiting_since)
             self.recorder.served(client, client.waiting_since)
 
+    def confirmed(self, client: Client) -> None:
+        """Record that a server confirmed the link of a DHCPv6 client."""
+        if client.waiting_since is not None:
+            self.recorder.served(client, client.waiting_since)
+
     def address_dropped(self, client: Client) -> None:
         """Record that a simulated client stopped using its address."""
         self.addresses.unbound(client.number, client.address)
@@ -259,7 +270,7 @@ class World:
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
-        self.observer.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
+        self.observer.trace.log(f"c{client.number} . NAK for {as_text(address)} from n{host.number}")
         self.naks += is_valid
         if client.state is not ClientState.REQUESTING:
             self.service_reports.forget(client)

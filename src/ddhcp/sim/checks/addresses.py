@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from ...core.pool import dotted
+from ..addresses import as_prefix, as_text, is_delegated, table_key
 from ..machine import Host
 from ..observer import Observer
 
@@ -69,7 +69,7 @@ class Duplicate:
     def as_dict(self) -> dict[str, object]:
         """Return the JSON representation of the duplicate lease."""
         return {
-            "address": dotted(self.address), "began_at": round(self.began_at, 3), "seconds": round(self.seconds, 3),
+            "address": as_text(self.address), "began_at": round(self.began_at, 3), "seconds": round(self.seconds, 3),
             "first": self.first.text(), "second": self.second.text(), "by_classic": self.is_by_classic,
             "cause": self.cause, "context": self.context,
         }  # fmt: skip
@@ -117,9 +117,14 @@ class AddressChecker:
         binding = Binding(client, address, now, until, host.number, granter, is_by_classic, client_state)
         for other in [other for other in holders.values() if other.until <= now]:
             del holders[other.client]
-        for other in holders.values():
+        for other in [*holders.values(), *self._overlapping(address)]:
             self._begin(Duplicate(address, now, other, binding))
         holders[client] = binding
+
+    def _overlapping(self, address: int) -> list[Binding]:
+        """Return the unexpired leases of the other prefixes that contain a prefix, or lie in it."""
+        others = [x for x in self._holders if x != address and is_delegated(x)] if is_delegated(address) else []
+        return [lease for x in others if as_prefix(x).overlaps(as_prefix(address)) for lease in self.holders(x)]
 
     def unbound(self, client: int, address: int) -> None:
         """Record that a simulated client stopped using an address."""
@@ -138,10 +143,12 @@ class AddressChecker:
         observer = self._observer
         duplicate.context = [f"first: {duplicate.first.text()}", f"second: {duplicate.second.text()}"]
         if observer.setup.lan is None:
-            duplicate.context += observer.claim_history(observer.setup.pool.index_of(duplicate.address))
+            duplicate.context += observer.claim_history(observer.setup.pool.index_of(table_key(duplicate.address)))
         self.duplicates.append(duplicate)
         self._open.setdefault(duplicate.address, []).append(duplicate)
-        text = f"{dotted(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
+        text = f"{as_text(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
+        if duplicate.first.address != duplicate.address:
+            text += f", the first as {as_text(duplicate.first.address)}"
         if duplicate.is_by_classic:
             observer.trace.log(f"!!! (caused by a classic node) {text}")
         else:

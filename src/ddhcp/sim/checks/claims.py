@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ...core.pool import dotted
 from ...dhcp import Message
+from ..addresses import as_text
 from ..observer import Observer
 from .configurations import Configurations
 
@@ -33,15 +33,15 @@ class ClaimChecker:
 
     def _check(self, number: int, address: int, lease_s: int) -> None:
         observer = self._observer
-        if number in self._classic or address not in observer.setup.pool or self._configurations.is_reserved(address):
+        index = observer.setup.block_of(address)
+        if number in self._classic or index is None or self._configurations.is_reserved(address):
             return
-        index = observer.setup.pool.index_of(address)
         now = observer.engine.now
         until = max((until for _, until in observer.block(index).claims.values()), default=0.0)
         if now + lease_s + MARGIN_S > until:
             observer.violation(
                 "I2",
-                f"n{number} grants {dotted(address)} for {lease_s} s, to {now + lease_s:.1f}, but claimed block "
+                f"n{number} grants {as_text(address)} for {lease_s} s, to {now + lease_s:.1f}, but claimed block "
                 f"{index} only until {until:.1f}",
                 observer.claim_history(index),
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from ...core.pool import dotted
+from ..addresses import as_text
 from ..client import Client
 from ..observer import Observer
 from ..topology import Segment
@@ -36,6 +36,11 @@ class Configurations:
         """Whether all nodes that remain have the same version."""
         return len({version for node, version in self._of_node.items() if node not in self._gone}) <= 1
 
+    def ipv6_differs(self, within_s: float) -> bool:
+        """Return whether nodes have different IPv6 segments, or have had within so many seconds."""
+        segments = [self._versions[version].values() for version in self._in_force(within_s)]
+        return len({frozenset(each for each in version if each.is_ipv6) for version in segments}) > 1
+
     def on_node(self, node: int, client: int) -> Segment:
         """Return a client's segment as one node has it."""
         return self._versions[self._of_node[node]][client]
@@ -48,10 +53,10 @@ class Configurations:
         """Return whether some node has a reservation of an address, or has just had one."""
         return any(address in self._reserved[version] for version in self._in_force())
 
-    def _in_force(self) -> list[int]:
+    def _in_force(self, within_s: float = IN_FLIGHT_S) -> list[int]:
         if not self._replaced_at:
             return [0]
-        since = self._observer.engine.now - IN_FLIGHT_S
+        since = self._observer.engine.now - within_s
         return sorted({*self._of_node.values(), *(version for version, at in self._replaced_at.items() if at >= since)})
 
     def may_be_moved(self, client: int, address: int) -> bool:
@@ -67,5 +72,5 @@ class Configurations:
         """Check the address in an ACK to a simulated client."""
         segments = self.in_force(client.number)
         if segments and not any(segment.allows(client.number, client.address) for segment in segments):
-            text = f"c{client.number} gets {dotted(client.address)}, which is reserved or outside its range"
+            text = f"c{client.number} gets {as_text(client.address)}, which is reserved or outside its range"
             self._observer.violation("I13", text, address=client.address)

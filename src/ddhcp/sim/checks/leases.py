@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ...core.policy import DEFAULT_DECLINE_PROBATION_S
-from ...core.pool import dotted
 from ...dhcp import Message
 from ...dhcp_client import ClientState
+from ..addresses import as_text
 from ..client import Client
 from ..host import DdhcpHost
 from ..observer import Observer
@@ -51,7 +51,7 @@ class LeaseChecker:
             usable = frozenset.intersection(*(segment.open_addresses() for segment in segments))
             if free := [address for address in usable if self._used_until.get(address, 0.0) < free_by]:
                 text = f"c{client.number} has waited {now - client.waiting_since:.0f} s, although {len(free)} addresses"
-                self._observer.violation("I14", f"{text} are free, such as {dotted(min(free))}", address=min(free))
+                self._observer.violation("I14", f"{text} are free, such as {as_text(min(free))}", address=min(free))
 
     def check_replicas(self, clients: Iterable[Client], hosts: Sequence[DdhcpHost]) -> None:
         """Check that each lease in use is on as many of the running ``hosts`` as are configured."""
@@ -63,7 +63,7 @@ class LeaseChecker:
                 continue
             stored = [f"n{host.number}" for host in hosts if host.disk.has_lease(client.address, client.chaddr)]
             if len(stored) < expected:
-                text = f"the lease of {dotted(client.address)} to c{client.number} should be on {expected} disks"
+                text = f"the lease of {as_text(client.address)} to c{client.number} should be on {expected} disks"
                 self._observer.violation(
                     "I15", f"{text}, but is on {', '.join(stored) or 'none'}", address=client.address
                 )

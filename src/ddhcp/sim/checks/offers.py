@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from ...core.pool import dotted
 from ...dhcp_client import ClientState
+from ..addresses import as_text
 from ..client import Client
 from ..observer import Observer
 from .configurations import Configurations
@@ -35,7 +35,6 @@ class RefusedOfferChecker:
         count = self._in_a_row[client.number]
         is_overtaken = self._configurations.edited_at >= observer.engine.now - JUST_NOW_S or observer.is_disturbed()
         if count == LOOP or not is_overtaken:
-            text = (
-                f"n{sender} refuses c{client.number} the address {dotted(client.offered_address)} that it just offered"
-            )
+            offered = as_text(client.offered_address)
+            text = f"n{sender} refuses c{client.number} the address {offered} that it just offered"
             observer.violation("I19", text + f", {count} times in a row" * (count > 1), address=client.offered_address)

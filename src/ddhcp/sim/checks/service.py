@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 
-from ...core.pool import dotted
+from ..addresses import as_text
 from ..client import Client
 from ..machine import Host
 from ..network import Network
 from ..observer import Observer
+from ..topology import MAX_COUNTED
 from .addresses import AddressChecker
 
 MIN_FREE_BLOCKS = 8  # free blocks per node, so that no node's share is empty
@@ -34,9 +35,17 @@ class OfferChecker:
         pool = self._observer.setup.pool
         taken = sum(
             any(until + closed_s > now for _, until in record.claims.values())
-            for record in self._observer.blocks.values()
+            for index, record in self._observer.blocks.items()
+            if index < pool.block_count
         )
         return pool.block_count - taken >= MIN_FREE_BLOCKS * self._nodes
+
+    def _is_plentiful(self, client: Client) -> bool:
+        """Return whether a client's range has so many free blocks. Of IPv6 ranges, only a vast one counts."""
+        for segment in self._observer.setup.ipv6:
+            if client.number in segment.clients:
+                return bool(segment.addresses[MAX_COUNTED:])
+        return self.has_enough_free_blocks()
 
     def offered(self, client: Client) -> None:
         """Check how long a simulated client waited for its OFFER."""
@@ -51,7 +60,7 @@ class OfferChecker:
         if stable_at is None or since is None:
             return
         waited_s = self._observer.engine.now - max(since, stable_at)
-        if waited_s <= self.bound_s or not self.has_enough_free_blocks():
+        if waited_s <= self.bound_s or not self._is_plentiful(client):
             return
         host = client.host
         if host is not None and host.is_classic and host.clock.was_set_back:
@@ -80,7 +89,8 @@ class NakChecker:
 
     def refused(self, client: Client, address: int, host: Host) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
-        if host.is_classic or address not in self._observer.setup.pool:
+        index = self._observer.setup.block_of(address)
+        if host.is_classic or index is None:
             return
         now = self._observer.engine.now
         holders = self._addresses.holders(address)
@@ -88,7 +98,6 @@ class NakChecker:
             return  # a duplicate is resolved by NAKs
         if self._declined_at.get(address, math.inf) <= holders[0].since:
             return  # granted by a node that missed the DECLINE
-        index = self._observer.setup.pool.index_of(address)
         record = self._observer.block(index)
         if any(self._hosts[n].is_classic and at > holders[0].since for n, (at, _) in record.claims.items()):
             return  # a classic node has claimed the block since, and does not know the lease
@@ -105,7 +114,7 @@ class NakChecker:
         )
         if is_reachable:
             self._observer.violation(
-                "I6", f"n{host.number} refuses c{client.number} the address {dotted(address)}, whose lease is valid "
+                "I6", f"n{host.number} refuses c{client.number} the address {as_text(address)}, whose lease is valid "
                 f"and whose owner n{owner.number} is there",
                 [f"lease: {holders[0].text()}", *self._observer.claim_history(index)], address=address,
             )  # fmt: skip

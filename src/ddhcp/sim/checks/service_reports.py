@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from ...core import Node
 from ..client import Client
+from ..client6 import Client6
 from ..host import DdhcpHost
 from ..machine import Host
 from ..observer import Observer
@@ -43,7 +44,7 @@ class ServiceReportChecker:
         if series is None or series.receivers != receivers or now - series.last_at > LONGEST_PAUSE_S:
             series = self._series[client.number] = _Series(receivers, now, now)
         if series.count >= DISCOVERS and now - series.began_at >= PATIENCE_S:
-            well = [f"n{host.number}" for host in running if _reports_ok(host)]
+            well = [f"n{host.number}" for host in running if _reports_ok(host, client)]
             if well and (not series.is_offered or len(well) == len(hosts)):
                 text = f"c{client.number} has asked in vain for {now - series.began_at:.0f} s"
                 self._observer.violation("I21", f"{text}, but the health of {', '.join(well)} is ok")
@@ -60,5 +61,7 @@ class ServiceReportChecker:
         self._series.pop(client.number, None)
 
 
-def _reports_ok(host: Host) -> bool:
-    return isinstance(host, DdhcpHost) and isinstance(host.node, Node) and host.node.service.view(host.now()).is_ok
+def _reports_ok(host: Host, client: Client) -> bool:
+    if not isinstance(host, DdhcpHost) or not isinstance(host.node, Node):
+        return False
+    return host.node.service.view(host.now(), ipv6=isinstance(client, Client6)).is_ok

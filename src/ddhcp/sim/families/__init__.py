@@ -9,6 +9,7 @@ from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .edits import draw_mesh_edits
 from .family import Family, Fixed
+from .ipv6 import draw_dual_stack_mesh
 from .lan import ANY, CLOCKS, DISKS, EDITS, IDENTITY, MAINTENANCE, PARTITIONS, SEQUELS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
@@ -53,6 +54,11 @@ LAN_FAMILIES = {
         "routed", ((Script.server_link_failure,), (*MAINTENANCE, Script.peer_down, Script.new_macs)), cable_share=0.0,
         never_share=0.0, loss_share=1.0, is_untidy=True, is_routed=True,
     ): "LAN: servers in different locations name each other, and the route fails",
+    LanFamily("ipv6", (ANY, ANY), death_share=0.5, relay_share=0.3, segments=3, loss_share=0.2, has_ipv6=True):
+        "LAN: outages with IPv6 addresses and delegated prefixes",
+    LanFamily(
+        "ipv6-edits", (EDITS, EDITS, (*EDITS, *MAINTENANCE)), relay_share=0.2, segments=3, is_untidy=True, has_ipv6=True
+    ): "LAN: IPv6 ranges, prefix pools and reservations are edited",
 }  # fmt: skip
 
 FAMILIES = {
@@ -78,6 +84,7 @@ FAMILIES = {
             "adoption", "a client requests its old address while the owner is partitioned", draw_adoption,
         ),
         Family("mesh-edits", "ranges, reservations and classes are edited while clients roam", draw_mesh_edits),
+        Family("mesh-ipv6", "random faults in dual-stack meshes", draw_dual_stack_mesh, has_drawn_faults=True),
         *(Family(family.name, summary, family) for family, summary in LAN_FAMILIES.items()),
     )
 }  # fmt: skip

@@ -29,16 +29,25 @@ def narrow_range(segment: Segment, usable: range, rng: random.Random) -> Segment
 def widen_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Add addresses at both ends of the range."""
     addresses, most = segment.addresses, len(segment.addresses) // 2
-    start, stop = addresses.start - rng.randint(0, most), addresses.stop + rng.randint(0, most)
-    return replace(segment, addresses=range(max(usable.start, start), min(usable.stop, stop)))
+    step = addresses.step
+    start, stop = addresses.start - step * rng.randint(0, most), addresses.stop + step * rng.randint(0, most)
+    return replace(segment, addresses=range(max(usable.start, start), min(usable.stop, stop), step))
 
 
 def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Move the range, so that it overlaps the old one or not."""
-    size = len(segment.addresses)
-    start = segment.addresses.start + round(size * rng.choice((-1.0, -0.5, 0.5, 1.0)))
-    start = max(usable.start, min(usable.stop - size, start))
-    return replace(segment, addresses=range(start, start + size))
+    size, step = len(segment.addresses), usable.step
+    start = segment.addresses.start + step * round(size * rng.choice((-1.0, -0.5, 0.5, 1.0)))
+    start = max(usable.start, min(usable.stop - step * size, start))
+    return replace(segment, addresses=range(start, start + step * size, step))
+
+
+def replace_pool(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Halve or double a prefix pool, or move it to the neighbouring prefix."""
+    size, first = len(segment.addresses), usable.index(segment.addresses.start)
+    first, size = rng.choice(((first, max(SMALLEST_RANGE, size // 2)), (first, 2 * size), (first ^ size, size)))
+    first &= -size
+    return replace(segment, addresses=usable[first : first + size] or segment.addresses)
 
 
 def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
@@ -75,6 +84,14 @@ def change_lease_time(segment: Segment, usable: range, rng: random.Random) -> Se
 OF_RANGES: tuple[Edit, ...] = (narrow_range, widen_range, move_range, change_class)
 OF_ADDRESSES: tuple[Edit, ...] = (*OF_RANGES, add_reservation, remove_reservation)
 OF_ANYTHING: tuple[Edit, ...] = (*OF_ADDRESSES, change_lease_time)
+
+
+def edits_for(segment: Segment, edits: tuple[Edit, ...]) -> tuple[Edit, ...]:
+    """Return the edits of a segment that correspond to these of IPv4. Addresses and prefixes share their lifetime."""
+    if not segment.is_ipv6:
+        return edits
+    edits = tuple(each for each in edits if each is not change_lease_time)
+    return tuple(replace_pool if each in OF_RANGES else each for each in edits) if segment.has_prefixes else edits
 
 
 def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_restart: bool) -> list[Fault]:

@@ -11,6 +11,7 @@ from ..older_releases import older_release
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
 from .family import Fixed, chosen
+from .ipv6 import with_ipv6
 from .outages import Outage, Script
 
 HOUR_S, DAY_S = 3600, 86400
@@ -43,6 +44,7 @@ class LanFamily:
 
     ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with
     its range and all defaults. ``is_routed``: each server is in a location of its own, and the clients behind a relay.
+    ``has_ipv6``: of three ``segments``, the last two have IPv6 addresses and prefixes; in a third of the runs all.
     """
 
     name: str
@@ -58,6 +60,7 @@ class LanFamily:
     is_untidy: bool = False
     is_readme: bool = False
     is_routed: bool = False
+    has_ipv6: bool = False
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
         """Generate the simulation setup of a seed. Raises ValueError."""
@@ -81,6 +84,8 @@ class LanFamily:
             raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
         if self.is_routed and "older" in fixed:
             raise ValueError("older releases cannot reach peers by address; leave out --older")
+        if self.has_ipv6 and "older" in fixed:
+            raise ValueError("older releases do not serve DHCPv6; leave out --older")
         # Releases before 0.3 cap leases at 18 hours.
         leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not is_limited]
         if self.is_routed:  # these nodes wake every few seconds, whatever the heartbeat interval
@@ -91,6 +96,8 @@ class LanFamily:
             first_client = segments[-1].clients.stop if segments else 0
             own_lease_s = max(1, lease_s // rng.choice((1, 2))) if segments else lease_s
             segments.append(self._draw_segment(rng, fixed, position, nodes, first_client, own_lease_s))
+        if self.has_ipv6:
+            segments = with_ipv6(segments, rng, is_edited=any(Script.edit in step for step in self.steps))
         lan = Lan(
             tuple(segments),
             has_sync_cable=rng.random() < self.cable_share,

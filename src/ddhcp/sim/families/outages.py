@@ -28,8 +28,8 @@ from ..fault import (
     Fault,
 )
 from ..setup import Setup
-from ..topology import FIRST_SERVER, Segment
-from .edits import OF_ANYTHING, OF_RANGES, Edit, add_reservation, roll_out
+from ..topology import Segment
+from .edits import OF_ANYTHING, OF_RANGES, Edit, add_reservation, edits_for, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
 BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
@@ -268,7 +268,7 @@ class Script:
         segments: list[Segment] = list(self._versions[-1])
         position = self._rng.randrange(len(segments))
         segment = segments[position]
-        usable = range(segment.prefix + FIRST_SERVER + self._setup.nodes, segment.prefix + 255)
+        usable, edits = segment.usable(self._setup.nodes), edits_for(segment, edits)
         segments[position] = self._rng.choice(edits)(segment, usable, self._rng) if segment.clients else segment
         self._versions.append(tuple(segments))
         return len(self._versions) - 1

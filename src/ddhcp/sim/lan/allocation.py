@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 
-from ...core.pool import dotted
 from ...dhcp import Message
+from ..addresses import as_text
 from ..checks.configurations import Configurations
 from ..client import Client
 from ..host import DdhcpHost
@@ -72,7 +72,7 @@ class AllocationChecker:
         """Check that an ACK to a reserved host names its address."""
         reserved = self._reserved_for(client)
         if reserved not in (None, client.address) and self._observer.setup.older is None:
-            text = f"c{client.number} gets {dotted(client.address)} instead of its reserved address"
+            text = f"c{client.number} gets {as_text(client.address)} instead of its reserved address"
             self._observer.violation("I13", text, address=reserved)
 
     def _reserved_for(self, client: Client) -> int | None:
@@ -126,11 +126,11 @@ class AllocationChecker:
             return
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved_for(client)) is not None:
-            self._observer.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
+            self._observer.violation("I13", f"{text} for its reserved address {as_text(reserved)}", address=reserved)
         elif (usable := self._usable(ready)) >= SLACK:
             example = min(sorted(self._open()), key=self._free_at)
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
-            self._observer.violation("I14", f"{text}; {dotted(example)} is free", address=example)
+            self._observer.violation("I14", f"{text}; {as_text(example)} is free", address=example)
 
     def _usable(self, ready: list[int]) -> float:
         """Return how many addresses the ``ready`` servers must be able to allocate now."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from ...core.pool import dotted
 from ...dhcp import Message
 from ...dhcp_client import ClientState
+from ..addresses import as_text
 from ..checks.configurations import Configurations
 from ..client import Client
 from ..observer import Observer
@@ -97,11 +97,11 @@ class ContinuityChecker:
         if last is not None and last.until > now and responsible and self._availability.is_current(granter):
             if last.address != client.address:
                 if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
-                    self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
+                    self._lost(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH:
                 is_interim = self._configurations.awaits_reservation(client.number, last.address)
                 if granter in self._prolonging(responsible) and not is_interim:
-                    text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
+                    text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
                     self._observer.violation("I16", text, address=last.address)
         knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()
         self._grants[client.number] = _Grant(
@@ -172,7 +172,7 @@ class ContinuityChecker:
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]
             if len(stored) < min(len(expected), 1 + hosts[0].config.replicas):
-                text = f"the lease of {dotted(grant.address)} to c{number} is stored by {_names(stored)}"
+                text = f"the lease of {as_text(grant.address)} to c{number} is stored by {_names(stored)}"
                 self._observer.violation("I15", f"{text}, but should be by {_names(expected)}", address=grant.address)
 
     def check_releases(self) -> None:
@@ -184,7 +184,7 @@ class ContinuityChecker:
             elif availability.is_complete and min(availability.stable_s, now - at) >= availability.sync_s:
                 del self._released[address]
                 if listing := [host.number for host in availability.hosts if host.disk.has_lease(address, chaddr)]:
-                    text = f"{dotted(address)} was released at {at:.1f}, but is stored as leased by {_names(listing)}"
+                    text = f"{as_text(address)} was released at {at:.1f}, but is stored as leased by {_names(listing)}"
                     self._observer.violation("I15", text, address=address)
 
     def _propagate(self, grant: _Grant) -> None:
@@ -205,7 +205,7 @@ class ContinuityChecker:
 
     def _lost(self, client: Client, how: str, responsible: list[int]) -> None:
         address = self._grants[client.number].address
-        text = f"c{client.number} holds {dotted(address)} and {how}; "
+        text = f"c{client.number} holds {as_text(address)} and {how}; "
         text += (
             f"{_names(responsible)} should know the lease" if responsible else "a rebinding client is to be believed"
         )

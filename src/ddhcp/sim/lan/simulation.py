@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...core.effects import SendDhcp
-from ...core.pool import dotted
+from ...core.effects import SendDhcp, SendDhcp6
+from ...core.events import Dhcp6Received
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
+from ..addresses import as_text
 from ..client import CLIENT_DELAY_S, Client
+from ..client6 import Client6
 from ..disk import Disk
 from ..fault import Fault
 from ..fault_injector import FaultInjector
@@ -66,16 +68,14 @@ class LanSimulation(World):
         for client in self.clients.values():
             client.stop_random_actions()
         if advance("liveness", self.now + self.setup.longest_lease_s + self._availability.sync_s):
-            self._continuity.check_replicas()
-            check_health(self.observer, self._availability, self._asked_at)
+            self._check_redundancy()
             self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
 
     # --- servers --------------------------------------------------------------------------------
 
     def connectivity_changed(self) -> None:
-        self._continuity.check_replicas()
+        self._check_redundancy()
         self._continuity.check_releases()
-        check_health(self.observer, self._availability, self._asked_at)
         for checker in self._allocation.values():
             checker.checkpoint()
         self._availability.update(self.unplugged)
@@ -89,6 +89,13 @@ class LanSimulation(World):
         for number in self._lost_disks.intersection(self._availability.working_since):
             self._availability.disk_lost_at[number] = self.now
             self._lost_disks.remove(number)
+
+    def _check_redundancy(self) -> None:
+        # A server stores all leases of an IPv4 subnet, but only those of the IPv6 ranges that it has been given.
+        if self.configurations.ipv6_differs(self._availability.sync_s):
+            return
+        self._continuity.check_replicas()
+        check_health(self.observer, self._availability, self._asked_at)
 
     def thaw(self, number: int, seconds: float) -> None:
         super().thaw(number, seconds)
@@ -143,6 +150,14 @@ class LanSimulation(World):
             )
         return peer is not None
 
+    def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
+        source = int.from_bytes(host.address, "big")
+        event = Dhcp6Received(datagram.link, datagram.payload, source, datagram.port, True, host.mac)
+        for peer in () if self._lan.is_routed else self._servers:
+            if peer is not host and self._share_client_link(host.number, peer.number) and not self._is_lost():
+                self.observer.trace.log(f"n{host.number} > n{peer.number} DHCPv6 beacon on {datagram.link}")
+                self.engine.after(CLIENT_DELAY_S, peer.receive_dhcp6, event)
+
     def _share_client_link(self, one: int, other: int) -> bool:
         return all((one in side) == (other in side) for side in (self.split_off, self.unplugged))
 
@@ -167,23 +182,21 @@ class LanSimulation(World):
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment, servers = self._segments[client.number], self._reachable(client)
-        source, self._asked_at = message.ciaddr, self.now
+        self._asked_at = self.now
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]
-        elif segment.is_relayed:
-            source = message.giaddr = segment.router
-            message.hops = 1
         self.observer.client_sent(client.number, servers, message)
-        data = message.encode()
-        if lost := [number for number in servers if self._is_lost()]:
+        lost = [number for number in servers if self._is_lost()]
+        if lost:
             servers = [number for number in servers if number not in lost]
             self._note_loss(client)
-        for number in servers:
-            target = segment.server_address(number) if message.giaddr else destination
-            delay_s = (
-                CLIENT_DELAY_S + (CLIENT_DELAY_S + self._lan.delay_s) * client.rng.random()
-            )  # any server may be first
-            self.engine.after(delay_s, self._servers[number].receive_on, segment.interface, data, source, target)
+        if isinstance(client, Client6):  # which multicasts also what it means for one server
+            event = client.datagram(message)
+            for number in self._reachable(client):
+                if number not in lost:
+                    self.engine.after(self._delay_s(client), self._servers[number].receive_dhcp6, event)
+        else:
+            self._carry(client, message, destination, servers)
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
         if message.message_type == c.RELEASE:
@@ -199,6 +212,21 @@ class LanSimulation(World):
             if self.now - client.waiting_since > CLIENT_TIMEOUT_S:
                 self.engine.after(2.0, self._pause_unserved, client)
 
+    def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
+        segment, source = self._segments[client.number], message.ciaddr
+        if destination == c.BROADCAST_ADDRESS and segment.is_relayed:
+            source = message.giaddr = segment.router
+            message.hops = 1
+        data = message.encode()
+        for number in servers:
+            target = segment.server_address(number) if message.giaddr else destination
+            receive = self._servers[number].receive_on
+            self.engine.after(self._delay_s(client), receive, segment.interface, data, source, target)
+
+    def _delay_s(self, client: Client) -> float:
+        """Draw the delay of a client's message to one server, so that any server may be first."""
+        return CLIENT_DELAY_S + (CLIENT_DELAY_S + self._lan.delay_s) * client.rng.random()
+
     def _seeks_another_address(self, client: Client) -> bool:
         """Return whether a client sends DISCOVERs after an edit has forbidden its address, like a new one."""
         return client.state is ClientState.SELECTING and self.configurations.may_be_moved(client.number, client.address)
@@ -213,11 +241,15 @@ class LanSimulation(World):
         super().acknowledged(client, host, granter, client_state)
         segment = self._segments[client.number]
         if client.address == segment.static_address:
-            text = f"{dotted(client.address)} is held by c{client.number} and a device that answers probes"
+            text = f"{as_text(client.address)} is held by c{client.number} and a device that answers probes"
             self.observer.violation("I1", text, address=client.address)
         share = (client.lease_ends_at - self.now) / min(x.lease_s for x in self.configurations.in_force(client.number))
         self._continuity.acknowledged(client, granter, self._reachable(client), share)
         self._allocation[segment].acknowledged(client)
+
+    def confirmed(self, client: Client) -> None:
+        super().confirmed(client)
+        self._continuity.packet_lost(client)  # the server did not have to renew
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         super().refused(client, address, host, is_valid)

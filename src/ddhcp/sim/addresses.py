@@ -1,0 +1,47 @@
+"""One integer for whatever a client can lease, so that the checks judge both address families alike.
+
+An IPv4 address stands for itself. An IPv6 address or prefix is followed by a byte with its length.
+"""
+
+from __future__ import annotations
+
+from ..core.ipv6.prefix import BITS, Prefix
+from ..core.ipv6.slots import slot_of
+from ..core.pool import dotted
+
+
+def leasable(address: int, length: int = BITS) -> int:
+    """Return the integer for an IPv6 address or prefix."""
+    return address << 8 | length
+
+
+def leasables(first: int, count: int, length: int = BITS) -> range:
+    """Return the integers for ``count`` neighbouring IPv6 addresses or prefixes."""
+    start, step = leasable(first, length), leasable(1 << (BITS - length), 0)
+    return range(start, start + count * step, step)
+
+
+def is_ipv6(address: int) -> bool:
+    """Return whether an integer stands for an IPv6 address or prefix."""
+    return address >> 32 != 0
+
+
+def is_delegated(address: int) -> bool:
+    """Return whether an integer stands for an IPv6 prefix."""
+    return is_ipv6(address) and address & 255 != BITS
+
+
+def as_prefix(address: int) -> Prefix:
+    """Return the IPv6 address or prefix that an integer stands for, without any bits beyond its length."""
+    spare = BITS - (address & 255)
+    return Prefix(address >> 8 >> spare << spare, address & 255)
+
+
+def as_text(address: int) -> str:
+    """Format an address of either family, or a prefix."""
+    return str(as_prefix(address)) if is_ipv6(address) else dotted(address)
+
+
+def table_key(address: int) -> int:
+    """Return the number under which nodes store an address or prefix, and by which they find its block."""
+    return slot_of(address >> 8, address & 255) if is_ipv6(address) else address

@@ -1,0 +1,192 @@
+"""Simulated DHCPv6 clients (RFC 8415 18.2).
+
+They keep the states and retransmission times of the DHCPv4 client, so that the checks' time limits hold for both.
+"""
+
+from __future__ import annotations
+
+import random
+
+from .. import dhcp6
+from ..core.events import Dhcp6Received
+from ..dhcp import Message
+from ..dhcp import constants as c
+from ..dhcp6 import constants as c6
+from ..dhcp_client import ClientState
+from .addresses import as_prefix, as_text, is_delegated, leasable
+from .client import Answer, Client, World
+from .client_behaviour import Behaviour
+from .dhcp6_replies import IAID, OPT_ORIGINAL, grants, restated
+from .machine import Host
+from .topology import LINK_LOCAL, VENDOR_CLASS, Segment, duid_of, is_in_class
+
+_XID_MASK = 0xFFFFFF
+_REMEMBERED = 4  # messages whose replies are recognised
+_COLLECTING_S = 1.0  # SOL_TIMEOUT
+_ETHERNET = b"\0\1"
+_TO_ONE_SERVER = frozenset((c6.REQUEST, c6.RENEW, c6.RELEASE, c6.DECLINE))
+_BY_STATE = {ClientState.REQUESTING: c6.REQUEST, ClientState.RENEWING: c6.RENEW, ClientState.REBINDING: c6.REBIND}
+
+
+class Client6(Client):
+    """A client whose ``address`` is that of its IA_NA, or the prefix of its IA_PD.
+
+    Every other router asks for an address too, in the same messages. That one is checked only for duplicates. A third
+    of the clients ask for Rapid Commit. ``server_id`` is the IPv4 address that the granting server has, or would have.
+    """
+
+    def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment) -> None:
+        super().__init__(world, number, rng, behaviour)
+        self._segment = segment
+        self._kind = c6.OPT_IA_PD if segment.has_prefixes else c6.OPT_IA_NA
+        self._kinds = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._kind,)
+        self._further: dict[int, float] = {}  # its other leases, with their ends
+        self._server_duid = b""
+        self._sent: dict[int, tuple[int, int]] = {}  # by transaction id on the wire: that of the state machine, type
+
+    def _remember_another_network(self) -> None:
+        self.old_address = self.world.address_in_use(self) if self.oddities.is_unlucky else 0
+
+    def _change_mac(self) -> None:
+        self._drop_further()
+        super()._change_mac()
+
+    def _drop_further(self, *addresses: int) -> None:
+        for address in addresses or list(self._further):
+            if self._further.pop(address, None) is not None:
+                self.world.addresses.unbound(self.number, address)
+
+    # --- requests ---------------------------------------------------------------------------------
+
+    def begin(self, state: ClientState, now: float) -> None:
+        if state is ClientState.REBOOTING and not self.holds_address:
+            self.discover(now)  # only a valid lease is confirmed
+        else:
+            super().begin(state, now)
+
+    def message(
+        self, kind: int, now: float, *, xid: int | None = None, ciaddr: int = 0, requested: int = 0, server_id: int = 0
+    ) -> Message:
+        options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
+        return Message(xid=self.xid if xid is None else xid, ciaddr=ciaddr or requested, chaddr=self.chaddr,
+                       options=options)  # fmt: skip
+
+    def send(self, message: Message, *, is_unicast: bool) -> None:
+        for _ in range(1 + self.oddities.repeats):
+            self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
+        if message.message_type == c.RELEASE:
+            self._drop_further()
+
+    def datagram(self, message: Message) -> Dhcp6Received:
+        """Return the DHCPv6 message that means the same as ``message``, as the servers receive it."""
+        segment, mac, kind = self._segment, self.chaddr[:6], self._type_of(message)
+        xid = (message.xid + kind) & _XID_MASK
+        self._sent = dict([*self._sent.items(), (xid, (message.xid, kind))][-_REMEMBERED:])
+        is_whole = message.message_type != c.DECLINE
+        kinds = () if kind == c6.INFORMATION_REQUEST else self._kinds if is_whole else (self._kind,)
+        request = dhcp6.Message(kind, xid, self._options(kind), [self._ia(each, message.ciaddr) for each in kinds])
+        self.world.observer.trace.log(f"c{self.number} . sends it as {c6.MESSAGE_TYPE_NAMES[kind]} {xid:x}")
+        source = LINK_LOCAL | int.from_bytes(mac, "big")
+        if not segment.is_relayed:
+            return Dhcp6Received(segment.interface, request.encode(), source, c6.CLIENT_PORT, True, mac)
+        relay = segment.network6 + 1
+        request.relays = [dhcp6.Relay(0, relay, source, {c6.OPT_CLIENT_LINK_LAYER_ADDRESS: _ETHERNET + mac})]
+        return Dhcp6Received(segment.interface, request.encode(), relay, c6.SERVER_PORT, False)
+
+    def _type_of(self, message: Message) -> int:
+        is_router = self._kind == c6.OPT_IA_PD  # which neither confirms nor declines a prefix
+        if message.message_type == c.REQUEST:
+            return _BY_STATE.get(self.state, c6.REBIND if is_router else c6.CONFIRM)
+        return {
+            c.DISCOVER: c6.SOLICIT, c.INFORM: c6.INFORMATION_REQUEST, c.RELEASE: c6.RELEASE,
+            c.DECLINE: c6.RELEASE if is_router else c6.DECLINE,
+        }[message.message_type]  # fmt: skip
+
+    def _options(self, kind: int) -> dict[int, bytes]:
+        elapsed = min(100 * self.waited_s(self.engine.now), 0xFFFF)
+        options = {c6.OPT_CLIENT_ID: duid_of(self.chaddr), c6.OPT_ELAPSED_TIME: elapsed.to_bytes(2, "big")}
+        if kind in _TO_ONE_SERVER:
+            options[c6.OPT_SERVER_ID] = self._server_duid
+        if kind == c6.SOLICIT and self.number % 3 == 0:
+            options[c6.OPT_RAPID_COMMIT] = b""
+        if is_in_class(self.number):
+            options[c6.OPT_VENDOR_CLASS] = bytes(4) + len(VENDOR_CLASS).to_bytes(2, "big") + VENDOR_CLASS
+        return options
+
+    def _ia(self, kind: int, address: int) -> dhcp6.Ia:
+        further = [x for x, until in self._further.items() if until > self.engine.now]
+        held = [as_prefix(x) for x in (address, *further) if x and is_delegated(x) == (kind == c6.OPT_IA_PD)]
+        return dhcp6.Ia(kind, IAID, leases=[dhcp6.IaLease(each.first, each.length) for each in held])
+
+    # --- replies ----------------------------------------------------------------------------------
+
+    def answer(self, host: Host, message: Message, granter: int) -> None:
+        reply = dhcp6.Message.decode(message.options[OPT_ORIGINAL])
+        xid, asked = self._sent.get(reply.xid, (-1, 0))
+        if not self.world.reaches(self, host) or not self.is_awaited(xid) or not self._expects(asked):
+            return
+        if self._waits_for_better(reply):
+            self.engine.at(self._asked_at + _COLLECTING_S, self.answer, host, message, granter)
+            return
+        reply.xid, source, asked_at = xid, (host, granter), self._asked_at
+        if asked == c6.CONFIRM:
+            self._on_confirmation(reply, source)
+            return
+        for ia in reply.ias:
+            if ia.kind == self._kind:
+                self._on_ia(reply, ia, source)
+            elif reply.kind == c6.REPLY:
+                self._on_further(ia, asked_at, source)
+
+    def _waits_for_better(self, reply: dhcp6.Message) -> bool:
+        """Return whether an Advertise is kept until the first Solicit times out (RFC 8415 18.2.1)."""
+        is_early = self.attempts == 1 and self.engine.now < self._asked_at + _COLLECTING_S
+        return reply.kind == c6.ADVERTISE and is_early and reply.options.get(c6.OPT_PREFERENCE) != b"\xff"
+
+    def _expects(self, asked: int) -> bool:
+        """Return whether the client's state is still that in which it sent a message of this type."""
+        if self.state in (ClientState.OFF, ClientState.BOUND):
+            return False
+        kind = c.DISCOVER if self.state is ClientState.SELECTING else c.REQUEST
+        return asked == self._type_of(self.message(kind, self.engine.now))
+
+    def _on_confirmation(self, reply: dhcp6.Message, source: Answer) -> None:
+        if reply.status == c6.STATUS_NOT_ON_LINK:
+            self.receive(restated(reply, c.NAK), self.engine.now, source)
+        elif reply.status == c6.STATUS_SUCCESS:  # which extends nothing
+            self.world.confirmed(self)
+            self.state, self.waiting_since = ClientState.BOUND, None
+            self.wake_at(max(self.engine.now, self._t1_at))
+
+    def _on_ia(self, reply: dhcp6.Message, ia: dhcp6.Ia, source: Answer) -> None:
+        now, is_requesting = self.engine.now, self.state is ClientState.REQUESTING
+        granted = sorted(grants(reply, ia), key=lambda each: each.yiaddr != self.address)
+        if granted:
+            if self.state is ClientState.SELECTING and reply.kind == c6.REPLY:  # Rapid Commit
+                self.offered(source)
+                self.state, self.xid = ClientState.REQUESTING, reply.xid
+            granted[0].options[c.OPT_SERVER_ID] = self._choose(reply, source).to_bytes(4, "big")
+            self.receive(granted[0], now, source)
+        elif reply.kind == c6.ADVERTISE:
+            return
+        elif is_requesting or any(leasable(x.address, x.length) == self.address for x in ia.leases):
+            self.receive(restated(reply, c.NAK), now, source)
+        elif ia.status == c6.STATUS_NO_BINDING and self.state is not ClientState.SELECTING:
+            self.world.observer.trace.log(f"c{self.number} . no binding for {as_text(self.address)}")
+            self.server_id, self._offered = self._choose(reply, source), self.address
+            self.state, self.attempts = ClientState.REQUESTING, 1  # not the first after an offer
+            self.ask(now)
+
+    def _choose(self, reply: dhcp6.Message, source: Answer) -> int:
+        """Address further messages to the sender of a reply, and return its ``server_id``."""
+        self._server_duid = reply.server_id
+        return self._segment.server_address(source[0].number)
+
+    def _on_further(self, ia: dhcp6.Ia, asked_at: float, source: Answer) -> None:
+        for lease in ia.leases:
+            address = leasable(lease.address, lease.length)
+            if lease.valid_s:
+                until = self._further[address] = asked_at + lease.valid_s
+                self.world.addresses.bound(self.number, address, until, *source, "further")
+            else:
+                self._drop_further(address)

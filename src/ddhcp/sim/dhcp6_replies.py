@@ -1,0 +1,37 @@
+"""Restate DHCPv6 replies as the DHCPv4 messages of the same meaning, which the checks and the clients act on."""
+
+from __future__ import annotations
+
+from .. import dhcp6
+from ..core.ipv6.binding import ia_chaddr, ia_identity
+from ..dhcp import Message
+from ..dhcp import constants as c
+from ..dhcp6 import constants as c6
+from .addresses import leasable
+from .topology import duid_of
+
+OPT_ORIGINAL = 224  # site-specific (RFC 3942); holds the DHCPv6 message
+IAID = 1  # of every IA
+
+
+def stored_chaddr(kind: int, chaddr: bytes) -> bytes:
+    """Return what stands for a simulated client's hardware address in the lease record of one of its IAs."""
+    return ia_chaddr(ia_identity(kind, IAID, duid_of(chaddr)))
+
+
+def restated(reply: dhcp6.Message, kind: int, address: int = 0, seconds: dict[int, int] | None = None) -> Message:
+    """Return a DHCPv4 message of type ``kind`` to the same client. ``seconds``: options that hold times."""
+    options = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {x: s.to_bytes(4, "big") for x, s in (seconds or {}).items()}
+    chaddr = reply.client_id[-6:].ljust(16, b"\0")
+    return Message(xid=reply.xid, yiaddr=address, chaddr=chaddr, options=options)
+
+
+def grants(reply: dhcp6.Message, ia: dhcp6.Ia) -> list[Message]:
+    """Return an OFFER or ACK for each valid lease in an IA of an Advertise or Reply."""
+    kind = c.OFFER if reply.kind == c6.ADVERTISE else c.ACK
+    times = {c.OPT_T1: ia.t1_s, c.OPT_T2: ia.t2_s}
+    return [
+        restated(reply, kind, leasable(lease.address, lease.length), times | {c.OPT_LEASE_TIME: lease.valid_s})
+        for lease in ia.leases
+        if lease.valid_s
+    ]

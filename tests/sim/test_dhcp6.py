@@ -1,0 +1,120 @@
+"""The checks judge IPv6 addresses and delegated prefixes, and report planted faults."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core.clients.dhcp6.former_prefixes import FormerPrefixes
+from ddhcp.dhcp6 import Message
+from ddhcp.dhcp6 import constants as c
+from ddhcp.sim.addresses import as_text, leasables
+from ddhcp.sim.campaign import Campaign
+from ddhcp.sim.fault import EDIT, MOVE, PERMANENT, Fault
+from ddhcp.sim.lan.simulation import LanSimulation
+from ddhcp.sim.setup import Setup
+from ddhcp.sim.simulation import run
+from ddhcp.sim.topology import DELEGATED, Lan, Segment, network6_of
+
+NET = 0x0A000000
+LEASE_S, END = 1200, 4000.0
+HOSTS = Segment(NET, leasables(network6_of(NET) + 0x100, 16), LEASE_S, range(4))
+ROUTERS = Segment(NET, leasables(DELEGATED, 8, 56), LEASE_S, range(4, 12))
+PAIR = Setup(
+    nodes=2, clients=12, lan=Lan((HOSTS, ROUTERS)), lease_s=LEASE_S, heartbeat_s=60.0, pool_prefix_len=24,
+    acts_randomly=False, safety_s=END,
+)  # fmt: skip
+DEATH = Fault("crash", 1500.0, END, (0,), PERMANENT)
+
+
+def arrive(at: float, *clients: int) -> Fault:
+    return Fault(MOVE, at, at + 30.0, clients=clients)
+
+
+def pair(*faults: Fault, **changes: object) -> LanSimulation:
+    """Return an IPv6-only pair with three hosts, three routers and these faults."""
+    return LanSimulation(PAIR.replaced(**changes), faults=[arrive(200.0, 0, 1, 3, 4, 5, 6), *faults])
+
+
+def held(simulation: LanSimulation) -> dict[int, str]:
+    return {number: as_text(x.address) for number, x in simulation.clients.items() if x.holds_address}
+
+
+def tamper(simulation: LanSimulation, change) -> None:
+    """Pass each reply of the survivor through ``change`` on its way to the client."""
+    host = simulation.hosts[1]
+    send = host.reply6
+
+    def reply6(payload: bytes) -> None:
+        reply = Message.decode(payload)
+        if simulation.now > DEATH.at:
+            change(reply)
+        send(reply.encode())
+
+    host.reply6 = reply6
+
+
+@pytest.mark.parametrize("is_relayed", [False, True])
+def test_addresses_and_prefixes_outlast_a_server(is_relayed: bool) -> None:
+    simulation = pair(DEATH, lan=Lan(tuple(replace(x, is_relayed=is_relayed) for x in (HOSTS, ROUTERS))))
+    before: dict[int, str] = {}
+    simulation.engine.at(DEATH.at - 1, lambda: before.update(held(simulation)))
+    assert run(simulation).violations == []
+    assert held(simulation) == before
+    assert [text.partition("/")[2] for text in before.values()] == ["", "", "", "56", "56", "56"]
+
+
+@pytest.mark.parametrize("kind", [c.OPT_IA_NA, c.OPT_IA_PD])
+@pytest.mark.parametrize(
+    ("field", "value", "expected"),
+    [
+        ("valid_s", 0, "I12"),
+        ("valid_s", LEASE_S - 200, "I16"),
+        ("address", DELEGATED, "I1"),
+        ("address", 1 << 120, "I13"),
+    ],
+)
+def test_a_survivor_that_alters_leases_is_reported(kind: int, field: str, value: int, expected: str) -> None:
+    def change(reply: Message) -> None:
+        for lease in (lease for ia in reply.ias if ia.kind == kind for lease in ia.leases):
+            setattr(lease, field, value)
+            lease.preferred_s = lease.valid_s
+
+    simulation = pair(DEATH)
+    tamper(simulation, change)
+    assert expected in run(simulation).invariants()
+
+
+def test_a_survivor_that_has_nothing_for_new_clients_is_reported() -> None:
+    def change(reply: Message) -> None:
+        if reply.kind == c.ADVERTISE:
+            reply.ias = []
+
+    simulation = pair(DEATH, arrive(2000.0, 2))
+    tamper(simulation, change)
+    assert run(simulation).invariants() == ["I14", "I21"]
+
+
+def test_missing_replicas_are_reported() -> None:
+    assert "I15" in run(pair(without=frozenset({"replication"}))).invariants()
+
+
+@pytest.mark.parametrize(("is_withheld", "expected"), [(True, False), (False, True)])
+def test_prefixes_of_a_new_length_must_not_overlap_the_old(
+    monkeypatch: pytest.MonkeyPatch, is_withheld: bool, expected: bool
+) -> None:
+    if not is_withheld:
+        monkeypatch.setattr(FormerPrefixes, "review", lambda self, now: None)
+    halves = replace(ROUTERS, addresses=leasables(DELEGATED, 16, 57))
+    simulation = pair(Fault(EDIT, 400.0, 400.0, (0, 1), 1), arrive(420.0, *range(7, 12)), edits=((HOSTS, halves),))
+    assert ("I1" in run(simulation).invariants()) == expected
+    assert [text[-3:] for number, text in held(simulation).items() if number in ROUTERS.clients] == ["/57"] * 8
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_every_invariant_holds_in_a_dual_stack_mesh(seed: int) -> None:
+    report, _ = Campaign("mesh-ipv6", {"nodes": 3, "clients": 9, "lease_s": 60}).run(seed)
+    assert report.violations == []
+    assert report.figures.kept > 0
