@@ -46,6 +46,14 @@ def test_configuration_first_and_leases_later(files: None, capsys: pytest.Captur
     assert (result["leases"]["running"], result["leases6"]["running"], result["leases6"]["elsewhere"]) == (0, 1, 1)
 
 
+def test_dhcpv6_can_stay_with_dnsmasq(files: None, capsys: pytest.CaptureFixture[str]) -> None:
+    assert command.main(["dnsmasq.conf", "--address", "2001:db8:1::1/64", "--network", "0.0.0.0/0", "--json"]) == 0
+    result = json.loads(capsys.readouterr().out)
+    assert (result["subnets6"], result["notes"]) == ([], [])
+    assert "provides DNS, IPv6" in result["next_steps"][0]["text"]
+    assert "constructor" not in str(result["next_steps"])
+
+
 def test_leases_without_their_subnet_are_reported(files: None, capsys: pytest.CaptureFixture[str]) -> None:
     assert command.main(["dnsmasq.conf", "dnsmasq.leases", "--store", "db", "--json"]) == 0
     notes = " ".join(each["text"] for each in json.loads(capsys.readouterr().out)["notes"])

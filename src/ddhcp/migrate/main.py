@@ -125,6 +125,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
         else:
             host_network.add("", address)
     model = ImportModel(progress=progress.update)
+    model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
     generated = Output("", "")
     has_settings = read_all(list(map(Path, given.files)), model, host_network, time.time())
     found = len(model.leases) + len(model.dhcp6.leases)

@@ -199,6 +199,7 @@ class Dhcp6:
     leases: dict[IPv6Network, Lease6] = field(default_factory=dict)
     lease_file: str = ""
     next_steps: dict[str, list[str]] = field(default_factory=dict)  # needed only if a subnet is imported
+    is_wanted: bool = True  # false if the operator has asked for IPv4 subnets only
 
 
 @dataclass

@@ -51,7 +51,7 @@ class SubnetBuilder6:
         dhcp6, tags = self._model.dhcp6, self._service.tags
         dhcp6.derive = _derive
         dhcp6.class_names |= {condition: tag for tag, condition in reversed(list(tags.evaluate(()).items()))}
-        for each in self._service.ranges:
+        for each in self._service.ranges if dhcp6.is_wanted else ():
             self._place(each)
         for network, ranges in self._networks.items():
             if serving := [each for each in ranges if each.serves_dhcp]:
