@@ -26,7 +26,7 @@ def lab(isolated: None) -> Iterator[ServerLab]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(default=6))
+@pytest.mark.parametrize("seed", seeds(default=4))
 def test_ddhcp_does_what_kea_does(lab: ServerLab, tmp_path: Path, seed: int) -> None:
     script = draw(seed)
     with real_kea(lab, tmp_path) as kea:

@@ -92,6 +92,17 @@ def test_the_first_client_of_a_relayed_subnet_is_bound_once_despite_rapid_commit
     assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == len(held)
 
 
+def test_the_first_rebind_of_a_relayed_subnet_does_not_bind_at_both_servers():
+    lan = Lan6(policy=Policy(subnets6=(SUBNET, Subnet6(prefix("2001:db8:2::/64")))))
+    client = lan.client(kinds=[NA], relays=[Relay(0, address("2001:db8:2::1"), address("fe80::99"))])
+    answer = client.send(c.REBIND)
+    assert answer.ias[0].status == c.STATUS_NO_BINDING
+    client.server_id = answer.server_id
+    assert client.send(c.REQUEST).ias[0].leases
+    lan.run_for(5)
+    assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == 1
+
+
 def test_only_one_server_commits_rapidly():
     lan = Lan6(policy=Policy(subnets6=(SUBNET,), rapid_commit=True))
     held = booted(lan, 10, options={c.OPT_RAPID_COMMIT: b""})

@@ -128,7 +128,7 @@ class Server6(Component):
         if is_routed and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
             self._context.internal_events.append(LinksChanged())
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
-            transaction.is_preferred = request.kind != c.SOLICIT or not self._peers.partners
+            transaction.is_preferred = not self._peers.partners
         if request.kind in _BINDING and request.ias:
             self._on_binding(self._transactions.joined(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
