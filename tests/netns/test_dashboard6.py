@@ -16,7 +16,7 @@ FLAGS = ("--no-sandbox", "--disable-gpu", "--disable-background-networking", "--
 PATIENCE_MS = 60_000
 
 
-def test_a_prefix_is_listed_explained_released_and_found_in_the_history(tmp_path, monkeypatch):
+def test_a_prefix_is_listed_reserved_explained_released_and_in_the_history(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)
         router = lan.client()
@@ -34,13 +34,16 @@ def test_a_prefix_is_listed_explained_released_and_found_in_the_history(tmp_path
 
         expect(page.locator("#leases tr")).to_have_count(3, timeout=PATIENCE_MS)
         shows("#leases", host)
-        assert page.get_by_role("button", name=host).evaluate(
+        assert page.get_by_role("button", name=host, exact=True).evaluate(
             "x => x.parentNode.scrollWidth <= x.parentNode.clientWidth"
         )
         shows("#subnets", "2001:db8:1000::/40 in /56")
+        page.get_by_role("button", name=f"Reserve {delegated}").click()
+        shows("#reservations", delegated)
+        assert [str(each.prefix6) for each in lan.nodes[1].reservations()] == [delegated]
         page.select_option("#subnet-filter", "2001:db8:1000::/40")
         expect(page.locator("#leases tr")).to_have_count(1, timeout=PATIENCE_MS)
-        page.get_by_role("button", name=delegated).click()
+        page.get_by_role("button", name=delegated, exact=True).click()
         shows("#why-list", f"is leased to DUID {router.duid.hex(':')}")
         page.get_by_role("button", name=f"Release {delegated}").click()
         page.click("#change-submit")

@@ -94,7 +94,7 @@ function expiryCell({ state, expires_in_s: seconds }) {
 function clientRow(row) {
   const state = row.denied ? "denied" : row.state;
   return element("tr", { "data-state": state, class: previous && !previous.has(fingerprint(row)) && "fresh" },
-    element("td", { class: row.duid && "ipv6" }, row.duid ? "" : reserveButton(row), detailsButton(row.address)),
+    element("td", { class: row.duid && "ipv6" }, reserveButton(row), detailsButton(row.address)),
     row.hostname ? clipped("td", row.hostname) : clipped("td", row.mac ?? row.duid, "mono quiet"),
     clipped("td", row.maker, "widest"),
     element("td", { class: "wide" }, detailsButton(row.mac ?? row.duid)),

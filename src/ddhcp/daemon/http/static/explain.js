@@ -25,10 +25,10 @@ function render({ because, decisions = [], decisions6 = [], clients = [], client
   byId("past-list").replaceChildren(...recent.map(decisionLine));
   byId("past").hidden = !recent.length;
   const active = [lease, ...clients].find((row) => row?.state === "leased");
-  const device = active ?? { mac: mac ?? clients6[0]?.mac };
+  const device = active ?? clients6.find((row) => row.state === "leased") ?? { mac };
   const actions = subject ? [button("History", () => showHistory(subject))] : [];
+  if (device.mac || device.duid) actions.push(button(device.reserved ? "Edit reservation" : "Reserve", () => reserve(device)));
   if (device.mac) {
-    actions.push(button(device.reserved ? "Edit reservation" : "Reserve", () => reserve(device)));
     actions.push(isDenied(device.mac) ? button("Allow", () => allow(device.mac)) : button("Deny", () => deny(device.mac)));
   }
   if (active) actions.push(button("Release", () => release(active)));

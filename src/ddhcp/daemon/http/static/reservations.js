@@ -35,11 +35,22 @@ function show(pages) {
   const sharedMacs = new Set(shared.map((row) => row.mac));
   const others = all("hosts")
     .filter((host) => !(host.shared && host.macs.some((mac) => sharedMacs.has(mac))))
-    .map((host) => ({ ...host, mac: host.macs.join(", ") || null, isReadOnly: true }));
-  const withOrder = (row) => ({ ...row, order: ipv4Number(row.address ?? "255.255.255.255") });
-  reservations = [...shared, ...others].map(withOrder).sort((a, b) => a.order - b.order);
+    .map((host) => (host.shared && !host.macs.length && host.duids?.length === 1
+      ? { ...host, mac: host.duids[0], name: host.hostname }
+      : { ...host, mac: (host.macs.length ? host.macs : host.duids ?? []).join(", ") || null, isReadOnly: true }));
+  const withOrder = (row) => ({ ...row, order: ipv4Number((kindOf(row.address) === "ipv4" && row.address) || "255.255.255.255") });
+  reservations = [...shared, ...others].flatMap(byAddress).map(withOrder).sort((a, b) => a.order - b.order);
   denied = all("denied");
   render();
+}
+
+const kindOf = (address) => (address?.includes("/") ? "prefix" : address?.includes(":") ? "ipv6" : "ipv4");
+const isDuid = (device) => device.length > MAC_FIELD.placeholder.length;
+
+// A host has a row for each of its IPv4 address, IPv6 address and prefix, as each is edited by itself.
+function byAddress(host) {
+  const addresses = [host.address, host.address6, host.prefix].filter(Boolean);
+  return addresses.length ? addresses.map((address) => ({ ...host, address })) : [host];
 }
 
 function render() {
@@ -64,7 +75,8 @@ function origin({ shared }) {
 }
 
 function reservationRow(row) {
-  const action = (text, open) => button(text, () => open(row), { "aria-label": `${text} reservation of ${row.mac}` });
+  const subject = kindOf(row.address) === "ipv4" ? row.mac : row.address;
+  const action = (text, open) => button(text, () => open(row), { "aria-label": `${text} reservation of ${subject}` });
   const tools = row.isReadOnly ? [origin(row)] : [action("Edit", editReservation), action("Remove", removeReservation)];
   return element("li", {},
     clipped("span", row.hostname || row.name || row.device_name),
@@ -83,10 +95,10 @@ function deniedRow(row) {
 function reservationForm(title, row, extraArguments = {}) {
   openForm({
     title,
-    help: "Applies to all nodes. Enter an address, a host name, or both.",
+    help: "Applies to all nodes. Enter an address or IPv6 prefix, a host name, or both. A DUID can stand for the MAC address.",
     fields: [
       { ...MAC_FIELD, value: row.mac },
-      { label: "IP address", name: "address", value: row.address },
+      { label: "IP address", name: "address", value: row.address, required: kindOf(row.address) !== "ipv4" },
       { label: "Host name", name: "name", value: row.name },
     ],
     action: "Save",
@@ -99,18 +111,22 @@ function reservationForm(title, row, extraArguments = {}) {
   });
 }
 
-const editReservation = (row) => reservationForm("Edit reservation", row, { replace: true, old_mac: row.mac });
+const editReservation = (row) =>
+  reservationForm("Edit reservation", row, { replace: true, old_mac: isDuid(row.mac) ? undefined : row.mac });
 
 // Opens the client's reservation, or a new one for its current address.
-export function reserve({ mac, address, hostname }) {
-  const existing = reservations.find((row) => row.mac === mac && !row.isReadOnly);
-  if (existing) editReservation({ ...existing, address: existing.address ?? address });
+export function reserve({ mac: hardware, duid, address, hostname }) {
+  const own = reservations.filter((row) => [hardware, duid].includes(row.mac) && !row.isReadOnly);
+  const existing = own.find((row) => row.address && kindOf(row.address) === kindOf(address));
+  const mac = hardware ?? duid;
+  if (own.length) editReservation(existing ?? (address ? { ...own[0], address } : own[0]));
   else reservationForm("Add reservation", { mac, address, name: HOST_NAME.test(hostname ?? "") ? hostname : null });
 }
 
 // Once the token is known, reserves the address without confirmation. A client's own name is never adopted unreviewed.
 export function reserveWithOneClick(client) {
-  const isImmediate = hasWriteToken() && !isPartial && !client.reserved && !reservations.some((row) => row.mac === client.mac);
+  const isKnown = reservations.some((row) => row.mac && [client.mac, client.duid].includes(row.mac));
+  const isImmediate = hasWriteToken() && !isPartial && !client.reserved && !isKnown;
   reserve(isImmediate ? { ...client, hostname: null } : client);
   if (isImmediate) submitForm();
 }

@@ -10,7 +10,7 @@ const MAX_FILE_BYTES = 4 << 20; // the daemon closes the connection on a larger 
 // A plain link could not send the token.
 async function download(path, name) {
   try {
-    const response = await read(path, { timeoutMs: SLOW_TIMEOUT_MS });
+    const response = await read(hasIpv6() ? `${path}?family=all` : path, { timeoutMs: SLOW_TIMEOUT_MS });
     const href = URL.createObjectURL(await response.blob());
     element("a", { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), SLOW_TIMEOUT_MS);
@@ -26,7 +26,7 @@ function importRequest({ file }, isPreview) {
   return { method: "POST", path: `hosts.csv?${new URLSearchParams({ source: file.name, dry_run: isPreview })}`, body: file };
 }
 
-byId("export-clients").addEventListener("click", () => download(`clients.csv${hasIpv6() ? "?family=all" : ""}`, "clients.csv"));
+byId("export-clients").addEventListener("click", () => download("clients.csv", "clients.csv"));
 byId("export-reservations").addEventListener("click", () => download("hosts.csv", "reservations.csv"));
 byId("import-reservations").addEventListener("click", () => openForm({
   title: "Import reservations",
