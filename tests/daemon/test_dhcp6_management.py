@@ -80,6 +80,7 @@ def everything(lan, server):
     subjects = [lan.ipv4, LAPTOP, "laptop", "phone", lan.router.duid.hex(":"), *lan.router.held]
     commands = [
         ["status"], ["blocks"], ["subnets"], ["peers"], ["stats"], ["events"], ["options"], ["reserve"], ["deny"],
+        ["reserve", "--csv"],
         *(["leases", *where, *how] for where in ([], ["--here"], ["--copies"]) for how in ([], ["--csv"], ["-6"])),
         *([command, subject] for command in ("explain", "history") for subject in subjects),
     ]  # fmt: skip
@@ -97,7 +98,7 @@ def everything(lan, server):
 def ipv4_part(value):
     """Remove the keys that were added for DHCPv6, and the sentences for people."""
     if isinstance(value, dict):
-        kept = {key for key in value if not key.endswith("6") and key not in ("because", "statistics")}
+        kept = {key for key in value if not key.endswith("6") and key not in ("because", "statistics", "prefix")}
         return {key: ipv4_part(value[key]) for key in kept}
     if isinstance(value, list):
         return [ipv4_part(each) for each in value if "dhcp6-" not in str(each)]
@@ -106,6 +107,8 @@ def ipv4_part(value):
 
 @pytest.mark.slow
 def test_no_slot_or_digest_is_shown_and_old_keys_hold_no_ipv6(lan):
+    host = Reservation((mac(99),), address6=address("2001:db8:1::17"), prefix6=prefix("2001:db8:7::/48"))
+    lan.edit(reservations=(host,))
     declined = lan.client(kinds=(NA,))
     declined.boot()
     declined.send(c.DECLINE)

@@ -36,7 +36,7 @@ def test_one_host_collects_both_families_and_loses_them_one_by_one(lan: ManagedL
     assert reserved(lan) == [["10.0.0.200", ADDRESS, PREFIX]]
     assert lan.client(at=1).boot() == [ADDRESS, PREFIX]
     assert ADDRESS in cellar.ctl("reserve")
-    (tmp_path / "hosts.csv").write_text(cellar.ctl("reserve", "--csv"))
+    (tmp_path / "hosts.csv").write_text(cellar.ctl("reserve", "--csv", "-4", "-6"))
     cellar.ctl("reserve", "--remove", ADDRESS)
     cellar.ctl("reserve", "--remove", "10.0.0.200")
     assert reserved(lan) == [[None, None, PREFIX]]

@@ -78,8 +78,10 @@ def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     reply = daemon.reservations()
     if options.csv and not options.json:
-        if left_out := spreadsheet.write_reservations(sys.stdout, reply["hosts"]):
-            print(f"ddhcpctl: left out {left_out} host(s) that are denied or have no MAC address", file=sys.stderr)
+        families = [4] * (options.ipv4 or not options.ipv6) + [6] * options.ipv6
+        for omitted in spreadsheet.write_reservations(sys.stdout, reply["hosts"], families):
+            hint = "; -4 -6 exports both families" if "IPv6" in omitted else ""
+            print(f"ddhcpctl: left out {omitted}{hint}", file=sys.stderr)
     else:
         show(options, lambda: views.reservations(reply))
     return reply

@@ -40,6 +40,8 @@ def add_client_commands(add: AddCommand) -> None:
     mode.add_argument("--remove", action="store_true", help="remove the reservation or hold")
     mode.add_argument("--import", dest="file", help="add or update reservations from CSV; - for standard input")
     mode.add_argument("--csv", action="store_true", help="print the reservations as CSV")
+    reserve.add_argument("-4", dest="ipv4", action="store_true", help="with --csv: IPv4 addresses (default)")
+    reserve.add_argument("-6", dest="ipv6", action="store_true", help="with --csv: IPv6 addresses and prefixes")
     reserve.add_argument("--dry-run", action="store_true", help=f"with --import: {_DRY_RUN_HELP}")
     deny = add(
         "deny", client_commands.deny, "stop serving a device on all nodes",

@@ -7,7 +7,7 @@ import io
 import re
 import time
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TextIO
@@ -178,24 +178,27 @@ def _host(mac: str, address: str = "", name: str = "") -> dict[str, str]:
     return {"mac": octets.hex(":"), "address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
 
 
-def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
+def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], families: Collection[int] = (4,)) -> list[str]:
     """Write the ``hosts`` of the control command ``reservations`` as CSV that can be imported again.
 
-    Return how many were left out because they are denied or have no MAC address.
+    Each address and prefix of one of ``families`` has a row. Return what was left out, for a warning.
     """
-    rows = [
-        (host["macs"][0], address, host.get("hostname")) if host["macs"] and not host["deny"] else None
-        for host in hosts
-        for address in _addresses(host)
-    ]
-    write(file, ("mac", "address", "name"), sorted(filter(None, rows), key=str))
-    return rows.count(None)
-
-
-def _addresses(host: Mapping[str, Any]) -> list[str | None]:
-    """Return what a host's rows have in the address column: one row for each address and prefix."""
-    given = [host[name] for name in ("address", "address6", "prefix") if host.get(name)]
-    return given if given and host["macs"] and not host["deny"] else [None]
+    rows: list[tuple[str, str | None, str | None]] = []
+    unfit = unasked = 0
+    for host in hosts:
+        if not host["macs"] or host["deny"]:
+            unfit += 1
+            continue
+        ipv6 = [host[name] for name in ("address6", "prefix") if host.get(name)]
+        by_family = {4: [host["address"]] if host["address"] or not ipv6 else [], 6: ipv6}
+        rows += [(host["macs"][0], address, host.get("hostname")) for each in families for address in by_family[each]]
+        unasked += 0 if 6 in families else len(ipv6)
+    write(file, ("mac", "address", "name"), sorted(rows, key=str))
+    omitted = {
+        "host(s) that are denied or have no MAC address": unfit,
+        "IPv6 reservation(s), as not asked for": unasked,
+    }
+    return [f"{number} {what}" for what, number in omitted.items() if number]
 
 
 def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: bool = False) -> None:

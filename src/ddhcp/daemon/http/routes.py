@@ -24,7 +24,7 @@ _LIMIT = integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=
 _SKIP = unsigned("Rows to skip", maximum=MAX_SKIPPED, default=0)
 _STATE = string("Only leases in this state", enum=list(LEASE_STATES))
 _ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
-_FAMILY = string("IPv4 leases, DHCPv6 leases, or both", enum=list(FAMILIES), default="4")
+_FAMILY = string("IPv4, IPv6, or both", enum=list(FAMILIES), default="4")
 _MAC = {"mac": responses.MAC}
 _DEVICE = {"mac": string("MAC address or DUID")}
 _CODE = {"code": responses.OPTION_CODE}
@@ -121,7 +121,7 @@ ENDPOINTS = (
         _ADDRESS, errors=(409,),
     ),
     Endpoint("DELETE", "/reservations/{address}", "unreserve", "Stop withholding an address", responses.HELD, _ADDRESS),
-    Endpoint("GET", HOSTS_CSV, spreadsheets.export_hosts, "Export the reservations", csv_file()),
+    Endpoint("GET", HOSTS_CSV, spreadsheets.export_hosts, "Export the reservations", csv_file(), {"family": _FAMILY}),
     Endpoint(
         "POST", HOSTS_CSV, spreadsheets.import_hosts, "Add or change reservations on all nodes", responses.IMPORTED,
         {

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from ...ctl.connection import CtlError
 from ...ctl.spreadsheet import read_reservations, write_leases, write_reservations
 from ..api.arguments import RequestError
-from .queries import Queries
+from .queries import FAMILIES, Queries
 
 OMITTED = "ddhcp-omitted"  # a response header that says what an export lacks
 
@@ -25,7 +25,7 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, dry_run: b
     return answer | {"ignored_columns": sheet.ignored_columns}
 
 
-async def export_hosts(queries: Queries) -> Response:
+async def export_hosts(queries: Queries, *, family: str) -> Response:
     """Return the reservations that are in force on this node."""
     hosts, skip = [], 0
     while skip is not None:
@@ -33,8 +33,8 @@ async def export_hosts(queries: Queries) -> Response:
         hosts += page["hosts"]
         skip = page["next"]
     file = io.StringIO()
-    left_out = write_reservations(file, hosts)
-    return _csv(file, f"{left_out} host(s) that are denied or have no MAC address" if left_out else "")
+    omitted = write_reservations(file, hosts, FAMILIES[family])
+    return _csv(file, ", and ".join(omitted))
 
 
 async def export_clients(queries: Queries, *, family: str) -> Response:
