@@ -207,7 +207,7 @@ def test_the_dialog_offers_release_only_for_the_lease_it_shows(site: Site, page:
     expect(end).to_be_visible()
     page.keyboard.press("Escape")
     explain(page, "no such name")
-    expect(dialog).to_contain_text("neither an IPv4 address")
+    expect(dialog).to_contain_text("neither an IP address")
     expect(end).to_be_hidden()
     page.keyboard.press("Escape")
     # A late response for the first address must not appear in the second dialog.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
+from ipaddress import IPv6Address
 
 import pytest
 from playwright.sync_api import expect, sync_playwright
@@ -14,11 +15,14 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("isolated")]
 
 FLAGS = ("--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update")
 PATIENCE_MS = 60_000
+POLICY = '[[subnet]]\nnetwork = "2001:db8:1::/64"\nprefix-pools = [{ prefix = "2001:db8:1000::/40", length = 56 }]'
 
 
-def test_a_prefix_is_listed_reserved_explained_released_and_in_the_history(tmp_path, monkeypatch):
+def test_a_prefix_and_its_subnet_are_shown_and_managed(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)
+        lan.servers[0].ask("config-apply", toml=POLICY)
+        lan.pass_time(10)
         router = lan.client()
         host, delegated = router.boot()
         assert lan.boot(9)
@@ -51,4 +55,9 @@ def test_a_prefix_is_listed_reserved_explained_released_and_in_the_history(tmp_p
         page.fill("#history-subject", delegated)
         page.get_by_role("button", name="Look up").click()
         shows("#history", router.duid.hex(":"))
+        page.get_by_role("button", name="Edit subnet 2001:db8:1::/64").click()
+        page.get_by_label("DNS servers").fill("2001:db8:1::53")
+        page.click("#change-submit")
+        shows("#notice", "Subnet saved")
+        assert lan.nodes[1].config.policy.subnets6[0].profile.options6 == {23: IPv6Address("2001:db8:1::53").packed}
         assert errors == []
