@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from functools import cached_property
 
+from ..console.addresses import read_ipv4, read_mac
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from .connection import CtlError
 from .daemon_client import Daemon, Object
@@ -21,8 +22,6 @@ class ClientLookup:
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
-        from ..settings.addresses import read_ipv4, read_mac
-
         self._daemon = daemon
         self._subject = subject
         self._nodes: Object = {}

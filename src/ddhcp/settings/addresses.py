@@ -6,14 +6,14 @@ import ipaddress
 import re
 from dataclasses import dataclass
 
+from ..console.addresses import MAC_SIZE, SEPARATORS
+from ..console.addresses import read_ipv4 as read_ipv4
+from ..console.addresses import read_mac as read_mac
 from ..console.durations import whole_number
 from .addresses6 import is_ipv6
 from .value_types import MAX_EXCERPT, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length
-_MAC_SIZE = 6
-_SEPARATORS = re.compile(r"[:. -]")
-_IPV4 = re.compile(r"\s*([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\s*", re.ASCII)
 _NETMASK = re.compile(r"\s*/\s*|\s+netmask\s+|\s+", re.ASCII)  # between an address and its length or mask
 _RANGE = re.compile(r"\s*([0-9.]{7,15})\s*(?:-|–|—|,|\.\.|\bto\b|\s)\s*([0-9.]{1,15})\s*", re.ASCII)
 # Hexadecimal bytes: separated singly, in Cisco-style pairs, or not at all.
@@ -22,21 +22,6 @@ _HEX = re.compile(
     re.ASCII | re.IGNORECASE,
 )
 _WILDCARDS = re.compile(r"(?:[:-]\*)+$")
-
-
-def read_ipv4(text: str) -> ipaddress.IPv4Address | None:
-    """Parse an IPv4 address, ignoring leading zeros; return None if it is invalid."""
-    found = _IPV4.fullmatch(text)
-    numbers = [int(number) for number in found.groups()] if found else []
-    return ipaddress.IPv4Address(bytes(numbers)) if found and max(numbers) <= 255 else None
-
-
-def read_mac(text: str) -> bytes | None:
-    """Parse a MAC address in any common notation; return None if it is invalid."""
-    groups = _SEPARATORS.split(text.strip())
-    digits = "".join(group.zfill(2) for group in groups) if len(groups) == _MAC_SIZE else "".join(groups)
-    is_mac = len(digits) == 2 * _MAC_SIZE and re.fullmatch("[0-9a-fA-F]+", digits)
-    return bytes.fromhex(digits) if is_mac else None
 
 
 class _Address:
@@ -157,7 +142,7 @@ class _Octets:
             digits = text.strip().removeprefix("hex:").removeprefix("0x")
             if not _HEX.fullmatch(digits):
                 raise BadValue(f"{excerpt(text)} is neither hexadecimal bytes, as 01:02:0a, nor text after text:")
-            groups = _SEPARATORS.split(digits)
+            groups = SEPARATORS.split(digits)
             data = bytes.fromhex("".join(group.zfill(2) for group in groups))
         if not 1 <= len(data) <= MAX_OCTETS:
             raise BadValue(f"has {len(data)} bytes; give 1 to {MAX_OCTETS}")
@@ -172,12 +157,12 @@ class _MacPrefix(_Octets):
 
     def parse(self, text: str) -> bytes:
         data = super().parse(_WILDCARDS.sub("", text.strip()))
-        if len(data) > _MAC_SIZE:
-            raise BadValue(f"has {len(data)} bytes; a hardware address has {_MAC_SIZE}")
+        if len(data) > MAC_SIZE:
+            raise BadValue(f"has {len(data)} bytes; a hardware address has {MAC_SIZE}")
         return data
 
     def describe(self) -> str:
-        return f'1 to {_MAC_SIZE} bytes in hexadecimal, as "00:15:65"'
+        return f'1 to {MAC_SIZE} bytes in hexadecimal, as "00:15:65"'
 
 
 @dataclass(frozen=True, slots=True)

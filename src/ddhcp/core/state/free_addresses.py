@@ -211,11 +211,14 @@ class FreeAddresses:
             return next(iter(free))
         return None
 
-    def some_free(self, scope: ScopeNumber, count: int, known: Set[int]) -> list[int]:
+    def some_free(self, scope: ScopeNumber, count: int, known: set[int]) -> list[int]:
         """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
         found: list[int] = []
         for index in self._subnets[scope].with_free:
-            for address in self.free_in_block(index, scope):
+            free = self.free_in_block(index, scope)
+            if known.issuperset(free):  # as are most blocks in a burst
+                continue
+            for address in free:
                 if len(found) >= count:
                     return found
                 if address not in known:

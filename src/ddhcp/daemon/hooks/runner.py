@@ -94,7 +94,8 @@ class Hooks:
         """Start queued hooks up to the concurrency limit, and return their descriptors to poll."""
         started: list[int] = []
         if self.command is None:
-            self._queue = HookQueue()
+            if self._queue:  # this runs in every iteration of the event loop
+                self._queue = HookQueue()
             return started
         low_priority = sum(each.is_low_priority for each in self._running.values())
         while len(self._running) < self._max_running:

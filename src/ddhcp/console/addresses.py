@@ -1,0 +1,25 @@
+"""Read IPv4 and MAC addresses as people write them. ``ddhcpctl`` does so without loading the settings and the core."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+
+MAC_SIZE = 6
+SEPARATORS = re.compile(r"[:. -]")
+_IPV4 = re.compile(r"\s*([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\s*", re.ASCII)
+
+
+def read_ipv4(text: str) -> ipaddress.IPv4Address | None:
+    """Parse an IPv4 address, ignoring leading zeros; return None if it is invalid."""
+    found = _IPV4.fullmatch(text)
+    numbers = [int(number) for number in found.groups()] if found else []
+    return ipaddress.IPv4Address(bytes(numbers)) if found and max(numbers) <= 255 else None
+
+
+def read_mac(text: str) -> bytes | None:
+    """Parse a MAC address in any common notation; return None if it is invalid."""
+    groups = SEPARATORS.split(text.strip())
+    digits = "".join(group.zfill(2) for group in groups) if len(groups) == MAC_SIZE else "".join(groups)
+    is_mac = len(digits) == 2 * MAC_SIZE and re.fullmatch("[0-9a-fA-F]+", digits)
+    return bytes.fromhex(digits) if is_mac else None
