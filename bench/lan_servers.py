@@ -19,7 +19,7 @@ from bench.servers import source_environment
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
 
-PATIENCE_S = 30.0
+PATIENCE_S = 60.0
 
 
 class Servers:

@@ -10,7 +10,9 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 LIMIT_S = 180.0
 
 
-@pytest.mark.parametrize(("scenario", "program"), [("pair", DDHCP), ("routed-pair", DDHCP), ("single", CEILING)])
+@pytest.mark.parametrize(
+    ("scenario", "program"), [("pair", DDHCP), ("routed-pair", DDHCP), ("ipv6", DDHCP), ("single", CEILING)]
+)
 def test_every_client_is_served(scenario: str, program: str) -> None:
     found = run_job(Job("", "bench.throughput", (scenario, program, "--clients", "300", "--seconds", "60")), LIMIT_S)
     done = found["burst"]["bound"], found["ramp"]["done"], found["acquire"]["done"], found["renew"]["done"]
