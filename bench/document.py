@@ -158,7 +158,7 @@ def _memory(results: Results) -> str:
         ["memory without leases", _memory_mb(results, "small"), _memory_mb(results, "empty")],
         ["with `--http`", _memory_mb(results, "small_http"), _memory_mb(results, "http")],
     ]
-    return _table(["", "one CPU, or less than 512 MB of memory", "larger machines"], rows)
+    return _table(["", "small", "large"], rows)
 
 
 def _details(results: Results) -> str:
@@ -203,7 +203,7 @@ def _headlines(results: Results) -> str:
         f"Under sustained load on {machine['cores']} cores, one server handles {new[0]} new clients as Kea "
         f"{machine['kea']}, and {renewals[0]} renewals. A pair handles {new[1]} new clients as Kea's pair, and "
         f"{renewals[1]} renewals. Kea neither syncs to disk nor probes for conflicts. The idle daemon uses "
-        f"{_memory_mb(results, 'empty')} of memory, or {_memory_mb(results, 'small')} on a small machine."
+        f"{_memory_mb(results, 'empty')} of memory, or {_memory_mb(results, 'small')} with a small machine or pool."
     )
 
 

@@ -167,14 +167,16 @@ def test_a_failing_commit_does_not_block_shutdown(tmp_path: Path, writer: type[W
     SqliteStore(path).close()  # the lock was released
 
 
-@pytest.mark.parametrize(("processors", "megabytes"), [({0}, 4096), ({0, 1}, 256)])
-def test_a_small_machine_has_no_second_process(
-    monkeypatch: pytest.MonkeyPatch, processors: set[int], megabytes: int
+@pytest.mark.parametrize(
+    ("processors", "megabytes", "addresses"), [({0}, 4096, 65536), ({0, 1}, 256, 65536), ({0, 1}, 4096, 256)]
+)
+def test_a_small_machine_or_pool_has_no_second_process(
+    monkeypatch: pytest.MonkeyPatch, processors: set[int], megabytes: int, addresses: int
 ) -> None:
     monkeypatch.setattr("os.sysconf", {"SC_PHYS_PAGES": megabytes << 8, "SC_PAGE_SIZE": 4096}.__getitem__)
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: processors)
     others = children()
-    writer = make_writer()
+    writer = make_writer(addresses)
     assert children() == others
     assert writer.end(TIMEOUT_S)
 

@@ -296,9 +296,10 @@ def _make_loop(
     registry: RegistryClient | None,
 ) -> Loop:
     settings = shared.effective.local
-    writer = make_writer() if store is not None else None  # before all leases are in memory
+    node = Node(config, random.Random(os.urandom(16)))
+    writer = make_writer(node.subnets.pool.address_count) if store is not None else None  # before the leases are read
     return Loop(
-        Node(config, random.Random(os.urandom(16))),
+        node,
         log,
         SqliteStore(store, config.pool) if store is not None else MemoryStore(),
         server_interface=_server_interface(settings),

@@ -1,6 +1,6 @@
 """Write the lease store outside the event loop, so that a slow disk delays only the replies that depend on it.
 
-The writer is a process, which does not compete for the GIL. Small machines use a thread to save memory.
+The writer is a process, which does not compete for the GIL. Small machines and pools use a thread to save memory.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from .database import Handover, SqliteStore
 
 RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succeeds
 SMALL_BYTES = 512 << 20  # hosts with less RAM count as small
+SMALL_POOL = 2048  # addresses; a thread, too, writes the leases of all of them within a second
 _NAME = "ddhcp-store"  # the process name
 _SIZE = struct.Struct("@Q")
 _MAX_MESSAGE_BYTES = 1 << 16
@@ -152,11 +153,11 @@ class WriterThread(Writer):
         return has_ended
 
 
-def make_writer() -> Writer:
-    """Return a lease store writer process, or a thread on a machine with one CPU or little memory."""
+def make_writer(addresses: int) -> Writer:
+    """Return a lease store writer process, or a thread for one CPU, little memory or a pool of few ``addresses``."""
     memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_small = memory_bytes < SMALL_BYTES or len(os.sched_getaffinity(0)) == 1
-    return WriterThread() if is_small else Writer()
+    return WriterThread() if is_small or addresses <= SMALL_POOL else Writer()
 
 
 def _run_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
