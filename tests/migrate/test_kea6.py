@@ -37,6 +37,9 @@ def test_addresses_prefixes_and_defaults(tmp_path: Path) -> None:
     reply = result.gets(kinds=(NA, PD))
     address, prefix = reply.pop("held")
     assert IPv6Address(address) in IPv6Network("2001:db8:1::100/120")
+    stranger = result.client()
+    stranger.ias = [ia(PD, "2001:db8:1000:700::/56")]
+    assert not any(IPv6Network(x).overlaps(IPv6Network("2001:db8:1000::/48")) for x in stranger.rebind())
     assert IPv6Network(prefix).supernet(16) == IPv6Network("2001:db8:1000::/40")
     assert reply == {"dns-servers": "2001:db8::53, 2001:db8::54", "times": (2250, 3600, 4500, 7200)}
     assert result.document["ipv6-only-interfaces"] == result.document["client-interfaces"] == ["eth0"]
@@ -179,7 +182,7 @@ def test_the_last_row_decides_and_lost_leases_are_reported(tmp_path: Path) -> No
     result = kea(tmp_path, POOL | {"pd-pools": [PREFIXES]}, leases="".join(rows))
     assert str(IPv6Network("2001:db8:1::101")) not in map(str, result.model.dhcp6.leases)
     assert result.model.dhcp6.leases[IPv6Network("2001:db8:1::102")].ends_at == NOW
-    assert result.counts.elsewhere == 2
+    assert result.counts.elsewhere == 1
     assert result.noted("2001:db8:1000::/48: the prefix has another length")
     for note in ("103: ddhcp assigns no temporary", "999: the lease is outside", "105: ddhcp keeps one", "malformed"):
         assert result.noted(note)
@@ -187,3 +190,6 @@ def test_the_last_row_decides_and_lost_leases_are_reported(tmp_path: Path) -> No
     client.ias = [ia(NA, "2001:db8:1::999", iaid=3)]
     (address,) = client.rebind()
     assert IPv6Address(address) in IPv6Network("2001:db8:1::100/120")
+    stranger = result.client()
+    stranger.ias = [ia(PD, "2001:db8:1000:700::/56")]
+    assert not any(IPv6Network(x).overlaps(IPv6Network("2001:db8:1000::/48")) for x in stranger.rebind())

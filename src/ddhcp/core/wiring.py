@@ -277,6 +277,7 @@ class Components(State):
         if self.dhcp6 is not None:
             self.dhcp6.refresh()
             self.policies.stand_ins = self.dhcp6.links.stand_ins()
+            self.load_balancer.own_slots = self.dhcp6.links.own_slots
         self._advertise_links(now)
 
     def _advertise_links(self, now: float) -> None:

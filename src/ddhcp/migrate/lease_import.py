@@ -16,7 +16,7 @@ from ..dhcp import constants as c
 from ..primitives.identifiers import BlockIndex
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
-from .ipv6.leases import record, slot_for
+from .ipv6.leases import record, stored_slot
 from .model import Lease, Lease6
 from .rules import INFINITE_S
 
@@ -92,7 +92,7 @@ def _state(lease: Lease | Lease6, now: float, to_boot: float) -> tuple[str, floa
 
 
 def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
-    slot = slot_for(lease, config.policy.slots)
+    slot = stored_slot(lease, config.policy.slots)
     return None if slot is None else record(lease, slot, state, ends_at)
 
 

@@ -12,13 +12,13 @@ import pytest
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
 from ddhcp.core.ipv6.binding import read_binding
-from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.core.policy import Policy, PrefixPool, Profile, Reservation, Subnet6
 from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.sim.older_releases import older_release
-from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, withdrawn
+from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, valid, withdrawn
 from support.virtual_lan import LEASE_S, mac
 
 
@@ -256,3 +256,35 @@ def test_a_partner_of_release_0_3_keeps_replicating_ipv4(tmp_path):
     assert max(lan.disks[1].leases) < FIRST_SLOT
     lan.kill(0)
     assert lan.renew(clients) == {LEASE_S}
+
+
+def test_a_client_that_loses_its_prefix_in_a_full_pool_asks_again_soon():
+    def subnet(length):
+        return replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:1000::/55"), length),))
+
+    lan = Lan6(policy=Policy(subnets6=(subnet(56),)))
+    clients = [*booted(lan, 2)]
+    assert {len(client.held) for client in clients} == {2}
+    lan.edit(subnets6=(subnet(60),))
+    first = clients[0]
+    assert len(first.renew()) == 1
+    assert first.reply.ias[0].t1_s < 60
+    lan.run_for(first.reply.ias[0].t1_s)
+    assert prefix(first.renew()[1]).length == 60
+    assert_disjoint(clients)
+
+
+def test_the_first_reply_to_a_rebind_has_the_replacement():
+    lan = Lan6()
+    clients = [*booted(lan, 8)]
+    lan.edit(subnets6=(EDITS["pool"],))
+    for client in clients:
+        client.send(c.REBIND)
+        assert len(valid(lan.answers6[0][1], PD)) == 1
+
+
+def test_the_addresses_of_servers_are_not_leased():
+    servers = Profile(options6={c.OPT_DNS_SERVERS: address("2001:db8:1::1").to_bytes(16, "big")})
+    subnet = replace(SUBNET, ranges=(addresses("2001:db8:1::1", "2001:db8:1::5"),), profile=servers)
+    held = booted(Lan6(policy=Policy(subnets6=(subnet,))), 4, kinds=[NA])
+    assert sorted(held.values()) == [[], [], ["2001:db8:1::4"], ["2001:db8:1::5"]]

@@ -148,7 +148,7 @@ class RecordMerger(Component):
         if len(record.identity) > 1:
             state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED
             former = Lease(record.address, record.identity, record.chaddr, state, now)
-            former.hostname = record.hostname
+            former.hostname, former.relay_info = record.hostname, record.relay_info
             leases.remember(former)
         self._replica_sets.to_review[self._context.pool.index_of(record.address)] = None
         if is_ours:

@@ -27,6 +27,12 @@ BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address;
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that is still down when a client is heard this much later
+SLOT_ALONE: Final = 32  # the prefix length of an entry in HELLO that is an IPv6 address of its sender
+
+
+def is_own_slot(served: ServedLink) -> bool:
+    """Return whether an entry of a peer's HELLO only keeps an IPv6 address from being leased, and is no link."""
+    return served.address >= FIRST_SLOT and served.prefix_len == SLOT_ALONE
 
 
 def beacon_sender(data: bytes) -> NodeIdentity:
@@ -71,7 +77,8 @@ class FailureDetector(Component):
         if peer.address in self._served or len(self._served) < MAX_PARTNERS:
             self._served[peer.address] = served  # for client links that come up later
         # In a mesh all nodes have the same address.
-        addresses = [x.address for x in served if not any(link.has(x.address) for link in self._links.values())]
+        theirs = [each.address for each in served if not is_own_slot(each)]
+        addresses = [address for address in theirs if not any(link.has(address) for link in self._links.values())]
         shared = [address for address in addresses if self._link_to(address) is not None]
         if not shared and addresses and self._shares_relays(peer):
             shared = addresses

@@ -7,6 +7,7 @@ from collections import Counter
 from ...core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
 from ...core.ipv6.prefix import Prefix
 from ...core.ipv6.slot_plan import SlotPlan
+from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
 from ...dhcp6.constants import OPT_IA_NA, OPT_IA_PD
 from ..model import ADDRESS_BITS, ImportModel, Lease6
@@ -17,8 +18,8 @@ _OUTSIDE = (
     "to keep it, add a reservation or a range, and import the leases again"
 )
 _OVERLAPS = (
-    "the prefix has another length than its pool now, and ddhcp may delegate its addresses to a second client; "
-    "reserve it or let it expire, and import the leases again"
+    "the prefix has another length than its pool now, so its client gets another at its next renewal; "
+    "to keep it, reserve it, and import the leases again"
 )
 _SECOND = "ddhcp keeps one address or prefix in an IA; the client loses the others at its next renewal"
 
@@ -31,6 +32,14 @@ def identity_of(lease: Lease6) -> bytes:
 def slot_for(lease: Lease6, slots: SlotPlan | None) -> int | None:
     """Return a lease's place in the lease table, if the configuration provides for it."""
     return slots.slot_of(int(lease.leased.network_address), lease.leased.prefixlen) if slots is not None else None
+
+
+def stored_slot(lease: Lease6, slots: SlotPlan | None) -> int | None:
+    """Return where to store a lease. A prefix of another length is stored too, so that none in it is delegated."""
+    if slots is None or not _is_in_pool(lease, slots):
+        return slot_for(lease, slots)
+    slot = slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
+    return slot if slots.run_at(slot) is None else slot_for(lease, slots)
 
 
 def record(lease: Lease6, slot: int, state: str, expires_at: float) -> StoredLease:

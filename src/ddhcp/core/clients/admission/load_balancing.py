@@ -22,6 +22,7 @@ from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
 from ...identity.peer import Peer
+from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
 from ...state.internal_events import OtherServerChosen
@@ -82,16 +83,15 @@ class LoadBalancer(Component):
         self._relay_paths: dict[tuple[int, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
         self._reserved: set[int] = set()
+        self.own_slots: list[int] = []  # this node's IPv6 addresses that peers might lease
 
     # --- servers on the link ----------------------------------------------------------------------
 
     def update_served(self) -> bool:
-        """Update the client links advertised in HELLO messages. Returns whether they changed."""
+        """Update the client links and own slots advertised in HELLO messages. Returns whether they changed."""
         before = self._context.served
-        self._context.served = tuple(
-            ServedLink(link.address, link.prefix_len, self._digest(link))
-            for link in self._policies.all_links().values()
-        )
+        links = [ServedLink(x.address, x.prefix_len, self._digest(x)) for x in self._policies.all_links().values()]
+        self._context.served = (*links, *(ServedLink(slot, SLOT_ALONE, bytes(_DIGEST_SIZE)) for slot in self.own_slots))
         return self._context.served != before
 
     def _digest(self, link: ClientLink) -> bytes:
@@ -106,6 +106,7 @@ class LoadBalancer(Component):
         """Record a peer's client links, and exclude its addresses from allocation."""
         own = {link.address for link in self._policies.links.values()}  # mesh nodes share one address
         addresses = frozenset(each.address for each in served if each.address < FIRST_SLOT) - own
+        self._exclude(frozenset(each.address for each in served if is_own_slot(each)))
         known = self._known.get(peer.address)
         if known is None or known.peer is not peer or known.addresses != addresses:
             self._known.pop(peer.address, None)

@@ -111,6 +111,7 @@ class Associations(Component):
         self._policies = policies
         self._pools = pools
         self.transactions = transactions
+        transactions.on_reply = self._release_withdrawn
         self.forwarded_grants = forwarded_grants
         self.recent: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
 
@@ -231,22 +232,23 @@ class Associations(Component):
         if association.attempts > MAX_ATTEMPTS:
             self._refuse(transaction, association, unavailable(association), now)
         elif transaction.request.kind == c.REBIND and not transaction.is_preferred:
-            # All servers receive a Rebind, and each would bind an address.
-            self._refuse(transaction, association, None if association.withdrawn else c.STATUS_NO_BINDING, now)
+            # All servers receive a Rebind, and each would bind an address. The client takes the first Reply.
+            association.status = None if association.withdrawn else c.STATUS_NO_BINDING
+            self.transactions.defer(transaction, association, now)
         else:
             self._allocate(transaction, association, 0, now)
 
     def _refuse(self, transaction: Transaction, association: Association, status: int | None, now: float) -> None:
         association.status = status
-        self._finish(transaction, association, now)
-
-    def _finish(self, transaction: Transaction, association: Association, now: float) -> None:
-        for each in association.withdrawn:
-            slot = slot_of(each.address, each.length)
-            lease = self._leases.at(slot)
-            if slot != association.slot and lease is not None and lease.state is LEASED:
-                self.give_back(transaction, association, each, c4.RELEASE, now)
         self.transactions.finish(transaction, association, now)
+
+    def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
+        for association in transaction.associations:
+            for each in association.withdrawn:
+                slot = slot_of(each.address, each.length)
+                lease = self._leases.at(slot)
+                if slot != association.slot and lease is not None and lease.state is LEASED:
+                    self.give_back(transaction, association, each, c4.RELEASE, now)
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
 
@@ -259,7 +261,7 @@ class Associations(Component):
             return
         association.slot, association.lease_s = slot, lease_s
         self._pools.count(transaction, association)
-        self._finish(transaction, association, now)
+        self.transactions.finish(transaction, association, now)
 
     def on_ack(self, transaction: Transaction, association: Association, slot: int, lease_s: int, now: float) -> None:
         """Put what was granted into the Reply. Anything else that a renewing IA names gets a lifetime of 0."""
@@ -269,7 +271,7 @@ class Associations(Component):
             others = [x for x in _named(association.ia) if (x.address, x.length) != granted]
             association.withdrawn = [IaLease(each.address, each.length) for each in others]
         self._pools.count(transaction, association)
-        self._finish(transaction, association, now)
+        self.transactions.finish(transaction, association, now)
 
     def on_nak(self, transaction: Transaction, association: Association) -> None:
         """Withdraw what a renewing IA names, and look for something else."""

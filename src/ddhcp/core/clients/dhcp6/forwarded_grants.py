@@ -26,7 +26,8 @@ class ForwardedGrants(Component):
         """Have ``relay_info`` stored with a lease that was just acknowledged, unless it is there already."""
         lease = self._leases.at(slot)
         is_stored = self._leases.has_block(self._context.pool.index_of(slot))
-        if is_stored and (lease is None or lease.relay_info != relay_info) and len(self._details) < MAX_PENDING:
+        is_complete = lease is not None and lease.state is LEASED and lease.relay_info == relay_info
+        if is_stored and not is_complete and len(self._details) < MAX_PENDING:
             self._details[slot] = chaddr, relay_info
             self._due.set(slot, now + REPLICATED_AFTER_S)
 

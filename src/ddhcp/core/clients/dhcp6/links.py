@@ -6,23 +6,26 @@ from collections.abc import Iterable
 from typing import Final
 
 from ....dhcp6 import Message
+from ....dhcp6.constants import OPT_DNS_SERVERS
 from ....primitives.identifiers import ScopeNumber
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slot_plan import NO_SUBNET, SlotPlan
 from ...ipv6.slots import tag_of
+from ...policy import Policy
 from ...state.component import Component, State
 
 _STAND_IN_BITS: Final = 16
 _HOST_MASK: Final = 0xFFFF
 _LINK_BITS: Final = 64
+_SERVER_LISTS: Final = (OPT_DNS_SERVERS, 31)  # and SNTP, which gets the addresses of the NTP servers
 
 
 class Links6(Component):
     """Knows which subnets are on which link or behind which relay. Subnets are positions in ``Policy.subnets6``.
 
-    ``attached``: the scopes of the subnets on the links.
+    ``attached``: the scopes of the subnets on the links. ``own_slots``: this node's addresses that lie in a range.
     """
 
     def __init__(self, state: State, address_space: AddressSpace) -> None:
@@ -42,6 +45,7 @@ class Links6(Component):
         self._on_links: dict[str, tuple[int, ...]] = {}
         self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
         self.attached: list[ScopeNumber] = []
+        self.own_slots: list[int] = []
         slots = self.slots
         if slots is None:
             return
@@ -53,9 +57,12 @@ class Links6(Component):
         for link in self.links.values():
             found = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
             self._on_links[link.name] = tuple(sorted({*found, *by_interface.get(link.name, ())}))
-            for address, _ in link.addresses:
-                if (slot := slots.slot_of(address, BITS)) is not None:
-                    self._address_space.exclude(slot)
+        own = [address for link in self.links.values() for address, _ in link.addresses]
+        self.own_slots = [slot for address in own if (slot := slots.slot_of(address, BITS)) is not None]
+        named = [slots.slot_of(address, BITS) for address in _infrastructure(self._context.config.policy)]
+        for slot in (*self.own_slots, *named):
+            if slot is not None and slot not in slots.reserved:
+                self._address_space.exclude(slot)
         scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
         self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
 
@@ -128,3 +135,12 @@ class Links6(Component):
 
     def _behind(self, relay: int) -> set[int]:
         return {x for bits, subnets in self._by_relay.items() for x in subnets.get(relay >> bits << bits, ())}
+
+
+def _infrastructure(policy: Policy) -> set[int]:
+    """Return the addresses of the relay agents, name servers and time servers that the configuration names."""
+    relays = [*policy.relays6, *(relay for subnet in policy.subnets6 for relay in subnet.relays)]
+    profiles = [policy.everyone, *(subnet.profile for subnet in policy.subnets6)]
+    lists = [profile.options6.get(code, b"") for profile in profiles for code in _SERVER_LISTS]
+    servers = {int.from_bytes(each[at : at + 16], "big") for each in lists for at in range(0, len(each), 16)}
+    return servers | {relay.first for relay in relays if relay.length == BITS}

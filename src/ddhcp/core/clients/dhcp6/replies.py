@@ -19,6 +19,9 @@ from ..replies import configured_timers
 from .client_policy import Policies6, Terms
 from .transaction import Association, Transaction
 
+# A client asks again for an IA that got nothing when it renews its other ones, so their T1 is at most this.
+WITHDRAWN_RETRY_S: Final = 15
+UNSERVED_RETRY_S: Final = 300
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
 _UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
@@ -55,10 +58,12 @@ class Replies6(Component):
                 leases.insert(0, self._lease(each, terms, now))
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
+            elif each.withdrawn or (each.attempts and transaction.commits):
+                t1_s = min(t1_s, WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S)
             if leases or each.status is not None:
                 ias.append(Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
         for ia in ias:
-            if ia.status is None:
+            if any(lease.valid_s for lease in ia.leases):
                 ia.t1_s, ia.t2_s = t1_s, t2_s
         terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
         options = self._options(transaction, terms)

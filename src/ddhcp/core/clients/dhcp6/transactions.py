@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Final
 
 from ....dhcp6 import constants as c
@@ -31,6 +32,7 @@ class Transactions(Component):
         super().__init__(state)
         self._policies = policies
         self._replies = replies
+        self.on_reply: Callable[[Transaction, float], None] = lambda transaction, now: None
         self._open: dict[bytes, Transaction] = {}
         self._reviews: Timers[bytes] = Timers()
 
@@ -62,8 +64,14 @@ class Transactions(Component):
         elif now > transaction.began_at:
             self.watch(transaction, now)
 
+    def defer(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Note an IA's outcome, but leave a partner the time to give a better one first."""
+        association.decided_at = min(now, association.decided_at)
+        self.watch(transaction, now)
+
     def _reply(self, transaction: Transaction, now: float) -> None:
         self._replies.bindings(transaction, now)
+        self.on_reply(transaction, now)
         self._close(transaction)
 
     def _close(self, transaction: Transaction) -> None:

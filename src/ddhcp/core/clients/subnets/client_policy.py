@@ -30,8 +30,8 @@ from .subnet_selection import SubnetSelector
 MAX_CACHED: Final = 4096  # cached policies, beside two for each scope
 _MAC_SIZE: Final = 6
 # Strings that are NUL-terminated for clients that do so themselves.
-_STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64)
-_BOOT_STRINGS: Final = (c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)  # for all clients: some firmware reads on to the next NUL
+_STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER)
+_BOOT_STRINGS: Final = (c.OPT_BOOT_FILE,)  # for all clients: some firmware reads on to the next NUL
 _BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
 _NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
 EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since clients need them for internet access
