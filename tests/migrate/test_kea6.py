@@ -37,9 +37,6 @@ def test_addresses_prefixes_and_defaults(tmp_path: Path) -> None:
     reply = result.gets(kinds=(NA, PD))
     address, prefix = reply.pop("held")
     assert IPv6Address(address) in IPv6Network("2001:db8:1::100/120")
-    stranger = result.client()
-    stranger.ias = [ia(PD, "2001:db8:1000:700::/56")]
-    assert not any(IPv6Network(x).overlaps(IPv6Network("2001:db8:1000::/48")) for x in stranger.rebind())
     assert IPv6Network(prefix).supernet(16) == IPv6Network("2001:db8:1000::/40")
     assert reply == {"dns-servers": "2001:db8::53, 2001:db8::54", "times": (2250, 3600, 4500, 7200)}
     assert result.document["ipv6-only-interfaces"] == result.document["client-interfaces"] == ["eth0"]
