@@ -113,8 +113,9 @@ class IdleTraffic:
 class IdleChecker:
     """Checks that idle nodes only refresh their block claims (invariant I8).
 
-    A node announces all its blocks in one packet, as rarely as its shortest claim allows; one without blocks sends
-    three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.
+    A node announces all its blocks in one packet, as rarely as its shortest claim allows; those outside the home prefix
+    take a second. One without blocks sends three packets per claim lifetime. Extra packets are allowed for adopted
+    blocks, new claims and client lookups.
     """
 
     def __init__(self, observer: Observer) -> None:
@@ -153,7 +154,7 @@ class IdleChecker:
         for timeout_s in (self._shortest or {}).values():
             has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
             period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
-            allowed += 2 + seconds / (0.7 * max(1.0, period_s))
+            allowed += (2 if setup.ipv6 else 1) * (2 + seconds / (0.7 * max(1.0, period_s)))
         owning_nothing = setup.nodes - len(self._shortest or {})
         allowed += owning_nothing * (1 + seconds / (0.7 * setup.claim_lifetime_s / 3))
         self._shortest = None
