@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import NA, SUBNET, Lan6, address, addresses, prefix, valid
@@ -43,6 +44,21 @@ def test_partners_with_different_ranges_do_not_both_commit(edited):
         lan.client(kinds=(NA,), options={c.OPT_RAPID_COMMIT: b""}).send(c.SOLICIT)
         lan.run_for(2)
         assert sum(message.kind == c.REPLY for _, message in lan.answers6) <= 1
+
+
+@pytest.mark.parametrize("edited", [0, 1])
+def test_what_one_partner_extends_is_not_released_by_the_other(edited):
+    """Both answer a Rebind, and the client may act on either Reply."""
+    subnet = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),))
+    lan = Lan6(policy=Policy(subnets6=(subnet,)))
+    clients = [lan.client(kinds=(NA,)) for _ in range(6)]
+    held = [client.boot() for client in clients]
+    lan.edit(edited, subnets6=(replace(subnet, ranges=(addresses("2001:db8:1::200", "2001:db8:1::2ff"),)),))
+    for client, (before,) in zip(clients, held, strict=True):
+        client.send(c.REBIND)
+        lan.run_for(5)
+        assert any(valid(message, NA) == [before] for _, message in lan.answers6)
+        assert lan.storing(slot_of(address(before), 128)) == [0, 1]
 
 
 @pytest.mark.parametrize("seed", range(4))

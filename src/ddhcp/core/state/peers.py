@@ -78,6 +78,11 @@ class Peers:
         """Record whether a peer, at the end of a comparison, was itself back from an absence."""
         peer.is_unconfirmed = is_unconfirmed
 
+    @property
+    def has_differing_partner(self) -> bool:
+        """Whether a reachable failover partner has a conflicting configuration, as during an edit."""
+        return any(peer.differences for peer in self.partners.values() if not peer.is_unreachable)
+
     def note_transfer(self, node: NodeIdentity, now: float) -> None:
         """Record that a partner has passed a free address to this node."""
         if node in self.partners:

@@ -231,7 +231,9 @@ class Associations(Component):
         association.attempts += 1
         if association.attempts > MAX_ATTEMPTS:
             self._refuse(transaction, association, unavailable(association), now)
-        elif transaction.request.kind == c.REBIND and not transaction.is_preferred:
+        elif transaction.request.kind == c.REBIND and (
+            not transaction.is_preferred or self._peers.has_differing_partner
+        ):
             # All servers receive a Rebind, and each would bind an address. The client takes the first Reply.
             association.status = None if association.withdrawn else c.STATUS_NO_BINDING
             self.transactions.defer(transaction, association, now)
@@ -243,6 +245,8 @@ class Associations(Component):
         self.transactions.finish(transaction, association, now)
 
     def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
+        if transaction.request.kind == c.REBIND and self._peers.has_differing_partner:
+            return  # it may extend the lease, and the client may act on its Reply
         for association in transaction.associations:
             for each in association.withdrawn:
                 slot = slot_of(each.address, each.length)

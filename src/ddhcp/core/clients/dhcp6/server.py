@@ -171,7 +171,7 @@ class Server6(Component):
         if request.kind == c.SOLICIT:  # if every server committed, each would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
             # Partners whose ranges differ may disagree about who is preferred.
-            is_agreed = not any(peer.differences for peer in self._peers.partners.values() if not peer.is_unreachable)
+            is_agreed = not self._peers.has_differing_partner
             transaction.commits = is_rapid and transaction.is_preferred and is_agreed
         for each in list(transaction.associations):
             if not each.is_done:
