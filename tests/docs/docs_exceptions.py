@@ -34,6 +34,7 @@ NOT_RUN = {
     'make bench BENCH_ARGS="--runs 9 --minutes 40"': f"{TOO_SLOW}tests/bench",
     "python -m bench --only pair --only management": f"{TOO_SLOW}tests/bench",
     "python -m bench.throughput relayed kea": f"{TOO_SLOW}tests/bench",
+    "make build/kea.stamp": "it downloads Kea for the benchmarks",
     "make compiled": CI_BEFORE,
     "make test-compiled": CI_AFTER,
     "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "compiling takes minutes",

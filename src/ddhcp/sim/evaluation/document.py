@@ -86,7 +86,8 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
             causes.setdefault(duplicate["cause"], []).append(duplicate["seconds"])
     ours = sum(run["duplicate_address_seconds"] for run in runs)
     lines = [
-        "### With classic nodes", "",
+        "## Random faults with classic nodes", "",
+        "The [simulator](simulator.md) draws each swarm and its faults from a seed.",
         f"{len(runs)} seeds, {sum(run['nodes'] for run in runs)} nodes, of them "
         f"{sum(run['classic'] for run in runs)} classic. Address-seconds with two clients in which no classic node had",
         f"a part: {ours:.0f}. The others:", "",
