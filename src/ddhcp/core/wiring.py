@@ -267,7 +267,7 @@ class Components(State):
 
             self.dhcp6 = make_server(
                 self, self.subnet_exchange, self.authority, self.address_space, self.load_balancer, self.admission,
-                self._discovers, self.requests, self._ack_nak, self._release_decline, self._granting,
+                self._discovers, self.requests, self._ack_nak, self._release_decline, self._granting, self.termination,
             )  # fmt: skip
             self._while_running.add(self.dhcp6)
         return self.dhcp6

@@ -288,3 +288,13 @@ def test_the_addresses_of_servers_are_not_leased():
     subnet = replace(SUBNET, ranges=(addresses("2001:db8:1::1", "2001:db8:1::5"),), profile=servers)
     held = booted(Lan6(policy=Policy(subnets6=(subnet,))), 4, kinds=[NA])
     assert sorted(held.values()) == [[], [], ["2001:db8:1::4"], ["2001:db8:1::5"]]
+
+
+def test_a_reserved_host_that_keeps_naming_its_old_prefix_never_gets_it_back():
+    lan = Lan6()
+    client = lan.client(kinds=[PD])
+    client.boot()
+    lan.edit(reservations=(Reservation((client.mac,), prefix6=prefix("2001:db8:7::/48")),))
+    for _ in range(5):
+        lan.run_for(10)
+        assert valid(client.send(c.REBIND), PD) == ["2001:db8:7::/48"]

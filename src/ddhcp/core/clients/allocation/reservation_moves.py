@@ -12,7 +12,7 @@ from ...state.lease import HELD
 from ...state.limits import RateLimiter
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
-from ..exchange import Exchange
+from ..exchange import Exchange, Translation
 from ..replies import ReplySender
 from .allocator import Allocator
 
@@ -70,7 +70,8 @@ class ReservationMoves(Component):
 
     def move(self, exchange: Exchange, address: int, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        is_moved = self._rate.allows(exchange.device, now)
+        # A DHCPv6 client gets the reserved address in the same Reply, so it cannot loop.
+        is_moved = isinstance(exchange.request, Translation) or self._rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved

@@ -15,6 +15,7 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
 from ...authority.authority import Authority
+from ...bindings.termination import Termination
 from ...ipv6.binding import leased_field
 from ...ipv6.prefix import BITS, lease_text
 from ...ipv6.slot_plan import SlotPlan
@@ -23,7 +24,7 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
-from ...state.lease import ASSIGNED, HELD, LEASED
+from ...state.lease import ASSIGNED, HELD
 from ...state.limits import remember
 from ..admission.gate import Admission
 from ..exchange import Exchange, Translation
@@ -97,12 +98,14 @@ class Associations(Component):
     """Decides IAs. ``recent``: by chaddr, the identity and location of those in the decision log."""
 
     def __init__(
-        self, state: State, authority: Authority, admission: Admission, discovers: DiscoverHandler,
-        requests: RequestHandler, ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, policies: Policies6,
-        pools: PoolChoice, transactions: Transactions, forwarded_grants: ForwardedGrants,
+        self, state: State, authority: Authority, termination: Termination, admission: Admission,
+        discovers: DiscoverHandler, requests: RequestHandler, ack_nak: AckNakDecider,
+        release_decline: ReleaseDeclineHandler, policies: Policies6, pools: PoolChoice, transactions: Transactions,
+        forwarded_grants: ForwardedGrants,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
+        self._termination = termination
         self._admission = admission
         self._discovers = discovers
         self._requests = requests
@@ -250,9 +253,8 @@ class Associations(Component):
         for association in transaction.associations:
             for each in association.withdrawn:
                 slot = slot_of(each.address, each.length)
-                lease = self._leases.at(slot)
-                if slot != association.slot and lease is not None and lease.state is LEASED:
-                    self.give_back(transaction, association, each, c4.RELEASE, now)
+                if slot != association.slot and self._holds(association, slot):
+                    self._termination.release(slot, now)
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
 

@@ -21,7 +21,7 @@ from .transaction import Association, Transaction
 
 # A client asks again for an IA that got nothing when it renews its other ones, so their T1 is at most this.
 WITHDRAWN_RETRY_S: Final = 15
-UNSERVED_RETRY_S: Final = 300
+UNSERVED_RETRY_S: Final = 60
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
 _UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62

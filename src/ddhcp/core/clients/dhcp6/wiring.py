@@ -5,6 +5,7 @@ from __future__ import annotations
 from ...authority.authority import Authority
 from ...bindings.address_space import AddressSpace
 from ...bindings.granting import Granting
+from ...bindings.termination import Termination
 from ...membership.subnet_exchange import SubnetExchange
 from ...state.component import State
 from ..admission.gate import Admission
@@ -27,13 +28,13 @@ from .transactions import Transactions
 def make_server(
     state: State, subnet_exchange: SubnetExchange, authority: Authority, address_space: AddressSpace,
     load_balancer: LoadBalancer, admission: Admission, discovers: DiscoverHandler, requests: RequestHandler,
-    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, granting: Granting,
+    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, granting: Granting, termination: Termination,
 ) -> Server6:  # fmt: skip
     """Build the DHCPv6 components of a node."""
     policies = Policies6(state)
     replies = Replies6(state, policies)
     associations = Associations(
-        state, authority, admission, discovers, requests, ack_nak, release_decline, policies,
+        state, authority, termination, admission, discovers, requests, ack_nak, release_decline, policies,
         PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
