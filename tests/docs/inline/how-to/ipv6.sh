@@ -1,0 +1,7 @@
+# Of two routes, the commands list and remove only the one with the daemon's protocol.
+ip link set lan0 up
+ip -6 route add 2001:db8:1000::/56 via fe80::1 dev lan0 proto 147 metric 1547
+ip -6 route add 2001:db8:2000::/56 via fe80::1 dev lan0
+ip -6 route show proto 147 | grep 2001:db8:1000::/56
+ip -6 route flush proto 147
+[ "$(ip -6 route show root 2001:db8::/32 | cut -d " " -f 1)" = 2001:db8:2000::/56 ]
