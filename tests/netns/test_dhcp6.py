@@ -246,6 +246,29 @@ def test_a_server_without_ipv6_subnets_loads_no_dhcpv6_until_a_peer_shares_one(s
     assert "client-link-down" not in problems(second)
 
 
+@pytest.mark.parametrize("site", [2], indirect=True)
+def test_a_server_without_ipv4_waits_for_its_shared_subnet_and_restarts_with_it(site: Site, tmp_path: Path) -> None:
+    key, file = tmp_path / "key", tmp_path / "ddhcp.toml"
+    key.write_text("5a" * 32)
+    key.chmod(0o600)
+    file.write_text(f'client-interfaces = ["lan0"]\nswarm.key-file = "{key}"\nswarm.wait-for-policy = true\n')
+    site.plug(0, 0, "2001:db8:1::1/64")
+    site.wait_for_link(0)
+    arguments = ("-F", str(file), "-t", "2", "--store", str(tmp_path / "leases.sqlite"))
+    node = site.mesh.start(0, *arguments)
+    wait(lambda: node.is_responding() and "policy-missing" in problems(node), "the wait for the policy")
+    assert "pool=none" in node.read_log()
+    (tmp_path / "shared.toml").write_text(subnet(1))
+    ctl = [str(Path(sys.executable).with_name("ddhcpctl")), "-C", str(node.socket)]
+    subprocess.run([*ctl, "config", "apply", str(tmp_path / "shared.toml")], check=True)
+    wait(lambda: "dhcp6-link-up" in node.read_log(), "DHCPv6")
+    wait(lambda: not {"policy-missing", "client-link-down"} & problems(node), "the end of the wait")
+    assert node.stop() == 0
+    node = site.mesh.start(0, *arguments)
+    bound(Client(site, 1, 0, "dhclient"))
+    assert "pool=2001:db8:1::/64" in node.read_log()
+
+
 @pytest.mark.parametrize("site", [1], indirect=True)
 def test_what_prevents_the_start_is_said_in_one_line(site: Site, tmp_path: Path) -> None:
     file = tmp_path / "ddhcp.toml"

@@ -28,6 +28,7 @@ from .cli import SETUP_COMMANDS, Invocation, default_store_path, parse
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
 from .links.client_link import open_at_start
+from .links.families import awaits_ipv6_subnet
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface, interfaces_with_ipv4
 from .links.server_link import check_at_start
@@ -146,7 +147,7 @@ def _run(
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
         loop.open_routed_port()
-        for name in _missed_client_interfaces(settings, clients) if background is not None else ():
+        for name in _missed_client_interfaces(shared.effective.settings, clients) if background is not None else ():
             print(
                 f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
                 file=sys.stderr,
@@ -163,7 +164,7 @@ def _run(
             "started",
             {
                 "version": __version__,
-                "pool": _pool_text(settings, config, clients),
+                "pool": _pool_text(shared.effective.settings, config, clients),
                 "block_size": config.pool.block_size,
             },
         )
@@ -174,9 +175,11 @@ def _run(
 
 
 def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
-    """Name the IPv4 pool or, on an IPv6-only server, the first subnet."""
-    is_ipv6_only = config.policy.subnets6 and not clients and not schema.expects_ipv4(settings)
-    return str(config.policy.subnets6[0].network if is_ipv6_only else config.pool)
+    """Name the IPv4 pool or, on an IPv6-only server, the first subnet once there is one."""
+    subnets6, names = config.policy.subnets6, settings[schema.CLIENT_INTERFACES]
+    if clients or schema.has_ipv4_pool(settings) or not (subnets6 or names):
+        return str(config.pool)
+    return str(subnets6[0].network) if subnets6 else "none"
 
 
 def _preload_modules(settings: Settings, identity: Identity) -> None:
@@ -344,6 +347,7 @@ def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> 
 def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
     """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
     unready = _unready_client_interfaces(settings, clients) if schema.expects_ipv4(settings) else []
+    unready = [name for name in unready if not awaits_ipv6_subnet(settings, get_interface(name))]
     return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]
 
 
@@ -351,13 +355,14 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
     """Refuse to start if neither an interface nor a setting says which addresses to serve."""
     names = schema.ipv4_interfaces(settings)
     is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
-    if clients or not names or is_configured:
+    if clients or not names or is_configured or any(awaits_ipv6_subnet(settings, get_interface(x)) for x in names):
         return
     if get_interface(names[0]) is None:
         raise StartError(f"there is no interface {names[0]!r}; {_existing_interfaces_hint()}")
     raise StartError(
         f"client interface {names[0]} has no IPv4 address, which clients need to reach the server; "
-        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]} (or list it in ipv6-only-interfaces)"
+        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]} (for DHCPv6 alone, add an IPv6 "
+        "[[subnet]] or list it in ipv6-only-interfaces)"
     )
 
 

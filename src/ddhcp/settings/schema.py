@@ -425,10 +425,15 @@ def ipv4_interfaces(settings: Settings) -> tuple[str, ...]:
     return tuple(name for name in settings[CLIENT_INTERFACES] if name not in settings[IPV6_ONLY_INTERFACES])
 
 
+def has_ipv4_pool(settings: Settings) -> bool:
+    """Return whether ``network``, a range or a subnet names IPv4 addresses to lease."""
+    has_ranges = any(isinstance(each, AddressRange) for each in settings[dhcp.RANGES])
+    return bool(settings[NETWORK_SETTING] or has_ranges or networks4(settings))
+
+
 def expects_ipv4(settings: Settings) -> bool:
     """Return whether a client interface without an IPv4 address is a fault: not if only IPv6 is configured."""
-    has_ranges = any(isinstance(each, AddressRange) for each in settings[dhcp.RANGES])
-    return bool(settings[NETWORK_SETTING] or has_ranges or networks4(settings)) or not networks6(settings)
+    return has_ipv4_pool(settings) or not networks6(settings)
 
 
 def _check_ipv6_only(settings: Settings) -> list[Problem]:

@@ -381,7 +381,7 @@ class Links:
         is_ipv6_only = self._is_ipv6_only(name, interface is not None and interface.ipv4 is not None)
         fault = _IPV6_ONLY if is_ipv6_only else interface_fault(interface)
         if interface is not None and not fault:
-            fault = _NO_IPV4 if not interface.ipv4 else _NO_POLICY if self._lacks_policy(interface) else ""
+            fault = _NO_POLICY if self._lacks_policy(interface) else "" if interface.ipv4 else _NO_IPV4
         if interface is None or fault:
             if sockets is not None:
                 self._close_client(sockets)

@@ -36,7 +36,7 @@ from ..shared_config import document
 from . import first_policy, join_token, summary
 from .arguments import DASHBOARD_PORT, addresses, build_parser
 from .dialogue import Dialogue
-from .host import Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
+from .host import IPV6_ONLY_ADVICE, Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
 from .instance import Instance, provide_unit, write_file
 from .other_servers import find_dhcp_servers
 from .predecessor import Predecessor, find_predecessor
@@ -208,7 +208,9 @@ class _Setup:
             return read_link(name)
         links = [read_link(each.name) for each in candidate_interfaces()]
         if not links:
-            raise StartError("no interface has carrier and an IPv4 network; give one a static address first")
+            raise StartError(
+                f"no interface has carrier and an IPv4 network; give one a static address first. {IPV6_ONLY_ADVICE}"
+            )
         if len(links) == 1:
             return links[0]
         # No guess: on a router the default route leads to the provider's network.

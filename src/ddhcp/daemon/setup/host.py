@@ -14,6 +14,8 @@ from ..links.host_network import default_gateway, detect_network_defaults
 from ..links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
 from ..links.routes import route_to
 
+IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
+
 _RTM_NEWADDR, _RTM_GETADDR, _NLM_F_DUMP = 20, 22, 0x300
 _ADDRESS_INFO = struct.Struct("=BBBBi")  # ifaddrmsg: family, prefix length, flags, scope, index
 _IFA_F_PERMANENT = 0x80
@@ -41,7 +43,8 @@ def read_link(name: str) -> Link:
         names = ", ".join(sorted(name for _, name in socket.if_nameindex()))
         raise StartError(f"there is no interface {name!r}; this machine has: {names}")
     if interface.ipv4 is None or interface.ipv4[1] >= UNNUMBERED:
-        raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24")
+        advice = f". {IPV6_ONLY_ADVICE}" if interface.ipv6 else ""
+        raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24{advice}")
     if not interface.is_up:
         raise StartError(f"{name} is down or has no carrier; connect it, and run: ip link set {name} up")
     address, around = IPv4Interface(interface.ipv4), detect_network_defaults(interface)

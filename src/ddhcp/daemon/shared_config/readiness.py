@@ -5,6 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network
 
 from ...settings import schema
+from ..links.families import awaits_ipv6_subnet
 from ..links.interfaces import Interface
 from .overlay import Effective
 
@@ -16,6 +17,8 @@ def lacks_policy(effective: Effective, interface: Interface) -> bool:
     """
     if not effective.local[schema.WAIT_FOR_POLICY]:
         return False
+    if interface.ipv4 is None:
+        return awaits_ipv6_subnet(effective.settings, interface)
     policy, prefix = effective.config.policy, effective.settings[schema.NETWORK_SETTING]
     networks = [IPv4Network(each, strict=False) for each in filter(None, (interface.ipv4, *interface.more_ipv4))]
     named = [IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
