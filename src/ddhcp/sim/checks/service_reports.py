@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from ...core import Node
+from ...dhcp import Message
 from ..client import Client
 from ..client6 import Client6
 from ..host import DdhcpHost
@@ -34,6 +35,12 @@ class ServiceReportChecker:
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
         self._series: dict[int, _Series] = {}
+        observer.on_ack.append(self._on_ack)
+
+    def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        """End the series of a device that a node has served. The request may have been a damaged copy."""
+        if message.yiaddr:
+            self._series = {client: x for client, x in self._series.items() if x.receivers[0] != message.chaddr}
 
     def discovered(self, client: Client, hosts: Sequence[Host]) -> None:
         """Check the hosts that a DISCOVER reaches. Those that cannot commit report that by other means."""
