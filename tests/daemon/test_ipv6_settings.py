@@ -222,3 +222,22 @@ def test_an_ipv6_only_interface_causes_no_warning(
     monkeypatch.setattr(config_check, "get_interface", lambda name: replace(LAN, ipv4=ipv4))
     warnings = config_check.check(settings_of(text))
     assert ["ipv6-only-interfaces" in each for each in warnings] == [True] * warned
+
+
+@pytest.mark.parametrize(
+    ("text", "warned"),
+    [
+        (SUBNET, True),
+        (f'options.dns-servers = "2001:db8:1::1"\n{SUBNET}', True),
+        (f'options.dns-servers = "10.0.0.1"\n{SUBNET}', False),
+        (f'{SUBNET}{HOST}address = "10.0.0.17"', False),
+        (f'network = "10.0.0.0/24"\n{SUBNET}', False),
+        ("", False),
+    ],
+)
+def test_a_file_without_ipv4_settings_is_warned_that_dhcpv4_goes_on(
+    monkeypatch: pytest.MonkeyPatch, text: str, warned: bool
+) -> None:
+    monkeypatch.setattr(config_check, "get_interface", lambda name: LAN)
+    found = [each for each in config_check.check(settings_of(text)) if "ipv6-only-interfaces" in each]
+    assert ["leases 10.0.0.0/24 on client0" in each for each in found] == [True] * warned

@@ -15,6 +15,7 @@ from ..core import ConfigError, NodeConfig, Pool, PoolError
 from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
+from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.families import networks4
 from ..settings.policy import make_policy, pool_problems
@@ -113,7 +114,7 @@ def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
 
 
 def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
-    """Warn about routers and reservations outside all client networks, and about leasing on a relay uplink."""
+    """Warn about routers and reservations outside all client networks, and about networks leased by oversight."""
     policy, home = config.policy, ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     found = router_problems(settings, _client_networks(settings, home, clients))
     if not _are_all_ready(settings, clients):
@@ -128,7 +129,23 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
                 reason = f"{interface.name} has no [[subnet]], so all of {_link_networks([interface])[0]} is leased; "
                 reason += "if only relays are there, add one with reservations-only = true"
                 found.append(Problem(reason, schema.CLIENT_INTERFACES.place))
+    if _has_only_ipv6(settings, config) and not settings[schema.WAIT_FOR_POLICY]:
+        for interface in clients:
+            for network in [each for each in _link_networks([interface]) if each.prefixlen < UNNUMBERED][:1]:
+                reason = f"all subnets are IPv6, but DHCPv4 also leases {network} on {interface.name}; "
+                reason += (
+                    f"for DHCPv6 alone, list {interface.name} in ipv6-only-interfaces, else add an IPv4 [[subnet]]"
+                )
+                found.append(Problem(reason, schema.CLIENT_INTERFACES.place))
     return found
+
+
+def _has_only_ipv6(settings: Settings, config: NodeConfig) -> bool:
+    """Return whether there are IPv6 subnets, and no IPv4 pool, relay, reservation, router or DNS server."""
+    if schema.expects_ipv4(settings) or _has_relays(config.policy):
+        return False
+    has_options = any(config.options.get(code) for code in (OPT_ROUTER, OPT_DNS))
+    return not has_options and all(host.address is None for host in config.policy.reservations)
 
 
 def _client_networks(

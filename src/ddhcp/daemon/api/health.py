@@ -160,8 +160,9 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         yield Problem(
             "policy-missing", WARNING if is_any_up else FAILING,
             f"Nobody is served on {', '.join(daemon.clients_without_policy)}: this node has no subnet for that network "
-            "yet (swarm.wait-for-policy). It gets the shared configuration from any peer with the same key. If no peer "
-            "has that subnet, add it or restore a backup: ddhcpctl config apply FILE",
+            "yet (swarm.wait-for-policy). For DHCPv6 alone on an interface with IPv4, set ipv6-only-interfaces. The "
+            "node gets the shared configuration from any peer with the same key. If no peer has that subnet, add it or "
+            "restore a backup: ddhcpctl config apply FILE",
         )  # fmt: skip
 
 
