@@ -14,6 +14,7 @@ from ipaddress import IPv4Address, IPv6Address, IPv6Network
 import jsonschema_rs
 import pytest
 
+from ddhcp.control_protocol.client_search import matcher
 from ddhcp.control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from ddhcp.core import effects as f
 from ddhcp.core.events import DhcpReceived
@@ -237,6 +238,22 @@ def test_leases_are_found_by_any_spelling(lan):
 def test_subjects_are_told_apart(text, wanted):
     network, duid = read_prefix(text), read_duid(text)
     assert [each for each in (network and prefix_text(network), duid and duid.hex()) if each] == [wanted] * bool(wanted)
+
+
+def test_a_short_name_matches_no_digits_of_a_duid_or_an_address():
+    row = {"address": "2001:db8:1::7c12", "duid": "00:01:00:01:32:c1:aa:bb", "hostname": "c2"}
+    found = [text for text in ("c1", "c2", "7c12", "32:c1", "32c1aa") if matcher(text)(row)]
+    assert found == ["c2", "7c12", "32:c1", "32c1aa"]
+
+
+def test_explain_words_a_peers_refusal_for_dhcpv6(lan):
+    server = lan.servers[0]
+    node = lan.nodes[0]
+    ((chaddr, _), *_) = (each for each in node.inspect.slots.clients() if each[1].duid == lan.laptop.duid)
+    node.decisions.note(chaddr, lan.now, "RENEWLEASE", "refused", "wrong-network", 0)
+    text = unwrapped(server.ctl("explain", lan.laptop.duid.hex()))
+    assert re.search("Its last REQUEST via a peer, .* refused: it is outside the ranges and prefix pools", text)
+    assert "RENEWLEASE" not in text
 
 
 def test_explain_covers_both_families_of_a_device(lan):

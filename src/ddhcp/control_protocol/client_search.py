@@ -19,7 +19,9 @@ Row = dict[str, Any]
 
 MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 
-_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor", "duid")
+_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
+_SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
+_KEPT = "over, but no other client gets the address until the replicas agree"
 FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers
 
 
@@ -66,9 +68,12 @@ def matcher(text: str) -> Callable[[Row], bool]:
     digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # Without separators, a few hex digits could be a word: "face", "cafe".
     is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
+    # Many IPv6 addresses contain a short name such as "c1" by chance.
+    searched6 = _SEARCHED_BY_NAME if len(wanted) < 4 and wanted.isalnum() and not wanted.isdigit() else _SEARCHED
 
     def matches(row: Row) -> bool:
-        if any(wanted in str(row[name]).lower() for name in _SEARCHED if row.get(name) is not None):
+        searched = searched6 if "duid" in row else _SEARCHED
+        if any(wanted in str(row[name]).lower() for name in searched if row.get(name) is not None):
             return True
         if prefix is not None:
             return "duid" in row and prefix.overlaps(IPv6Network(row["address"], strict=False))
@@ -184,7 +189,8 @@ def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row
         who = row["hostname"] or row["mac"] or row["duid"]
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":
-            locations.append(f"{row['address']} was last leased to {who}; that lease is {row['state']}.")
+            state = _KEPT if row["state"] == "kept" else row["state"]
+            locations.append(f"{row['address']} was last leased to {who}; that lease is {state}.")
             continue
         if row["node"] is None:
             lessor = row.get("lessor_name") or row["lessor"]

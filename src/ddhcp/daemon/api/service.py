@@ -29,7 +29,7 @@ _SILENCES = {
     "who-uses-it": "conflict detection does not finish. Look for two devices with one client identifier",
 }
 _REFUSALS = {
-    "wrong-network": "the address is not in the client's subnet",
+    "wrong-network": "the address is not in the client's subnet, or outside its IPv6 ranges and prefix pools",
     "outside-ranges": "the address is outside the ranges",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for the client",

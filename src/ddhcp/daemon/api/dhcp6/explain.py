@@ -25,7 +25,8 @@ from ..rows import mac_text, node_text
 Row = dict[str, Any]
 
 _NOTHING_OF_IPV4: Final[Answer] = {"lease": None, "block": None, "decisions": []}
-_MESSAGES: Final = {"DISCOVER": "SOLICIT"}  # the decision log has the terms of DHCPv4
+# The decision log has the terms of DHCPv4 and of the swarm protocol.
+_MESSAGES: Final = {"DISCOVER": "SOLICIT", "RENEWLEASE": "REQUEST via a peer"}
 _OUTCOMES: Final = OUTCOMES | {
     "offered": "answered with an Advertise",
     "granted": "granted",
@@ -35,6 +36,7 @@ _OUTCOMES: Final = OUTCOMES | {
 _REASONS: Final = {
     "no-free-address": "this node had no free address or prefix",
     "no-subnet": "no IPv6 subnet matches the client's interface or relay, or the relay is not listed",
+    "wrong-network": "it is outside the ranges and prefix pools of the client's subnet",
     "too-many-identities": "the client has reached the limit on addresses or prefixes",
     "discover-rate": "the Solicit rate limit was exceeded",
     "confirm-without-address": "its Confirm names no address",
