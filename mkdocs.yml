@@ -1,5 +1,5 @@
 site_name: ddhcp
-site_description: A highly available, distributed DHCPv4 server
+site_description: A highly available, distributed DHCPv4 and DHCPv6 server
 docs_dir: docs
 site_dir: site
 strict: true

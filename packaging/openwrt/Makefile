@@ -24,7 +24,7 @@ define Package/ddhcp
 endef
 
 define Package/ddhcp/description
-  A highly available, distributed DHCPv4 server: nodes share one address pool, and a roaming client keeps its
+  A highly available, distributed DHCP server: nodes share one address pool, and a roaming client keeps its
   address. Replaces ddhcpd and reads its configuration file.
 endef
 

@@ -1,4 +1,4 @@
-"""ddhcp: a highly available, distributed DHCPv4 server."""
+"""ddhcp: a highly available, distributed DHCPv4 and DHCPv6 server."""
 
 __version__ = "0.4.0"
 

@@ -22,9 +22,9 @@ SETUP_COMMANDS = ("init", "join")
 _LEVELS = ("warning", "info", "debug")
 
 _DESCRIPTION = (
-    "A highly available, distributed DHCPv4 server. Servers share the address pool\n"
-    "and replicate leases over the server interface, so a client keeps its address\n"
-    "when its server fails or when it roams to another one.\n\n"
+    "A highly available, distributed DHCPv4 and DHCPv6 server. Servers share the\n"
+    "address pool and replicate leases over the server interface, so a client keeps\n"
+    "its address when its server fails or when it roams to another one.\n\n"
     "To set up a service with a key and a dashboard, run `ddhcp init` on the first\n"
     "server. It prints the `ddhcp join` command for the others. Both take --help."
 )

@@ -82,7 +82,7 @@ CLIENT_INTERFACES = Setting(
     "Interfaces on which to serve DHCP; for DHCPv4, each needs an IPv4 address. With an empty list the node talks to "
     "its peers but serves no clients",
     example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
-    flag_help="serve DHCP on IFACE, which needs an IPv4 address; repeatable",
+    flag_help="serve DHCP on IFACE (DHCPv4 needs an IPv4 address); repeatable",
 )  # fmt: skip
 IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "ipv6-only-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), (),
