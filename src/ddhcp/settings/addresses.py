@@ -61,7 +61,7 @@ class _Network:
 
     def parse(self, text: str) -> ipaddress.IPv4Network:
         if is_ipv6(text):
-            raise BadValue(f"{excerpt(text)} is IPv6, but this key takes IPv4; an IPv6 network is a [[subnet]]")
+            raise BadValue(f"{excerpt(text)} is not IPv4, like 10.0.0.0/16; an IPv6 network is a [[subnet]]")
         parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_EXCERPT else []
         address = read_ipv4(parts[0]) if parts else None
         if address is None:
