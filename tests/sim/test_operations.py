@@ -91,7 +91,7 @@ def test_a_node_whose_tables_disagree_is_reported() -> None:
 def test_a_full_range_must_show_in_health(monkeypatch: pytest.MonkeyPatch) -> None:
     small = PAIR.replaced(lan=Lan((replace(SEGMENT, addresses=SEGMENT.addresses[:6]),)), safety_s=400.0)
     assert run(LanSimulation(small, faults=[ARRIVAL])).invariants() == []
-    monkeypatch.setattr(ServiceInspection, "view", lambda self, now: ServiceView(None, None, ()))
+    monkeypatch.setattr(ServiceInspection, "view", lambda self, now, ipv6: ServiceView(None, None, ()))
     assert run(LanSimulation(small, faults=[ARRIVAL])).invariants() == ["I21"]
 
 
