@@ -497,8 +497,9 @@ def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(
 
 
 @pytest.mark.parametrize("user", ["another", "itself"])
-def test_a_server_that_returns_alone_probes_an_expired_lease_before_it_confirms_a_reboot(user):
-    lan = WatchedLan(pool=POOL, lease_time_s=300)
+@pytest.mark.parametrize("lease_s", [300, 86400], ids=["expired", "running"])
+def test_a_server_that_returns_alone_probes_a_lease_before_it_confirms_a_reboot(user, lease_s):
+    lan = WatchedLan(pool=POOL, lease_time_s=lease_s)
     (client,) = lan.arrive(1)
     lan.run_for(20)
     lan.stopped |= {0, 1}
@@ -508,6 +509,8 @@ def test_a_server_that_returns_alone_probes_an_expired_lease_before_it_confirms_
     lan.run_for(20)
     reply = lan.exchange(c.REQUEST, client, options=[(50, lan.held[client])])
     assert (reply is not None and reply.message_type == c.ACK) == (user == "itself")
+    address = lan.held[client]
+    assert bool(lan.boot(client) and lan.held[client] == address) == (user == "itself")
 
 
 def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():

@@ -186,7 +186,15 @@ class Eligibility(Component):
             if holder.state is KEPT and leases.is_reserved(address):
                 return Refusal.NOT_AVAILABLE  # excluded since it was leased
             if is_own and holder.chaddr == client.chaddr:
-                return None
+                # Rule 11. This node is off; the client releases; the partner leases the address to another client;
+                # this node returns alone, and the first client reboots with the address.
+                is_doubtful = now < absence.waits_until and holder.state is LEASED
+                if not is_doubtful or occasion not in (OFFER, SELECTING, REBOOTING) or not self._can_probe(client):
+                    return None
+                responder = self._probes.responder(address, now)
+                if responder is None and occasion is not OFFER:
+                    return Refusal.UNPROBED
+                return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
             if self._is_same_host(client, holder):
                 return None
             if peer is not None:
@@ -245,6 +253,10 @@ class Eligibility(Component):
         is_shared = leases.taken_by(client.chaddr, client.scope) or (holder and holder.chaddr == client.chaddr)
         is_itself = responder == client.chaddr[:_MAC_SIZE] and (is_stale or not is_shared)
         return Refusal.IN_USE if responder and not is_itself else None
+
+    def _can_probe(self, client: Applicant) -> bool:
+        is_enabled = self._context.config.policy.conflicts.probe is not Probe.NEVER
+        return is_enabled and client.peer is None and self._probes.can_probe_scope(client.scope)
 
     def misfit(self, client: Applicant, address: int) -> Refusal | None:
         """Return why this node's configuration does not let ``client`` have ``address``, or None if it does."""
