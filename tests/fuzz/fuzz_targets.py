@@ -28,6 +28,7 @@ from ddhcp.core import events as e
 from ddhcp.daemon.control_socket.handler import ControlHandler
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.effect_runner import EffectRunner
+from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.settings import Settings, loader, schema
@@ -148,6 +149,12 @@ class _Links:
 
     def clients_up(self) -> list[str]:
         return ["client0"]
+
+    def clients_missing(self) -> list[str]:
+        return []
+
+    def dhcp6_status(self) -> Dhcp6Status:
+        return Dhcp6Status()
 
 
 class ControlTarget:
