@@ -165,6 +165,17 @@ def test_d10_naks_stop_if_a_host_keeps_returning_without_its_reserved_address() 
     assert kinds.count(c.NAK) == 2, "the first NAK may have been lost"
 
 
+def test_d10_a_host_that_is_reserved_by_its_mac_is_moved_however_many_naks_it_has_missed() -> None:
+    """A rebooting client ignores a NAK once a partner that lacks the reservation has sent an ACK."""
+    segment = reserved()
+    before = segment.lease(2)
+    reserve(segment, mac(2), at=RESERVED - 1)
+    for field in ("o50", "o50", "ciaddr"):
+        segment.pass_time(60)
+        assert segment.ask(request(2, **{field: before})).kind == c.NAK
+    assert segment.lease(2) == RESERVED - 1
+
+
 def test_d10_two_active_macs_of_one_reservation_keep_separate_addresses() -> None:
     segment = reserved()
     one, other = segment.lease(2), segment.lease(3)

@@ -70,8 +70,10 @@ class ReservationMoves(Component):
 
     def move(self, exchange: Exchange, address: int, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        # A DHCPv6 client gets the reserved address in the same Reply, so it cannot loop.
-        is_moved = isinstance(exchange.request, Translation) or self._rate.allows(exchange.device, now)
+        # A DHCPv6 client gets the reserved address in the same Reply, and no DISCOVER omits the MAC, so neither loops.
+        host = exchange.policy.reservation
+        is_by_mac = host is not None and exchange.mac in host.hardware_addresses
+        is_moved = isinstance(exchange.request, Translation) or is_by_mac or self._rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved
