@@ -29,6 +29,7 @@ IS_RELEASED: Final = 4
 IS_CONFIRMED: Final = 8  # the sender knows of a grant; otherwise it only found the record in its store
 IS_OWN_GRANT: Final = 16  # the client's latest request reached the sender directly
 HAS_GRANTED: Final = 32  # ``granted_ago_ms`` dates a grant by the sender, rather than its start
+IS_AGE_OF_GRANT: Final = 64  # the last grant is at most ``age_s`` old; when the binding began is unknown
 
 # Flags of a section.
 IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes

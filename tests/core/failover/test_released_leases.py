@@ -71,6 +71,23 @@ def test_a_release_at_a_silent_server_does_not_end_a_later_lease(restarts):
     assert lan.storing(lan.held[client]) == [0, 1, 2]
 
 
+@pytest.mark.parametrize("returns", [False, True])
+def test_a_crashed_server_shows_by_its_stored_row_whether_the_client_returned_after_its_release(returns):
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.partition()
+    lan.keep_renewing([client], LEASE_S, at=0)  # until the lease has expired at the other server
+    lan.give_back(client, at=0)
+    lan.run_for(600)
+    if returns:
+        assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.run_for(600)
+    lan.start(1)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == ([0, 1] if returns else [])
+
+
 def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
     lan = VirtualLan(3)
     (client,) = lan.arrive(1, at=0)

@@ -113,6 +113,8 @@ class RecordMerger(Component):
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
+        if record.flags & wire.IS_AGE_OF_GRANT:
+            granted_at = max(granted_at, now - record.age_s)
         return granted_at <= released_at
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
@@ -172,7 +174,8 @@ class RecordMerger(Component):
         lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and state is not LEASED
         lease.is_pending = False
         if same is None:
-            lease.since, lease.place = now - record.age_s if record.age_s else None, sender
+            is_dated = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
+            lease.since, lease.place = now - record.age_s if is_dated else None, sender
         self._copy_details(lease, record, sender, now)
         if state is LEASED:
             lease.cover(record.remaining_s, self._slack_s(record))

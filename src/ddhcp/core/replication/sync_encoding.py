@@ -13,6 +13,7 @@ from ...swarm.identity import ENVELOPE_OVERHEAD
 from ...swarm.sync import AddressRecord, BlockSection
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component
+from ..state.failover_times import with_margin_s
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
 from .channel import Channel, Update
@@ -121,6 +122,12 @@ class Encoder(Component):
         record.flags = _flags(lease, to)
         record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
+        is_restored = lease.state is LEASED and lease.since is None and lease.renewed_at == -math.inf
+        if is_restored and lease.held_until > lease.expires_at:
+            # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
+            granted_at = lease.held_until - self._context.config.renewal_slack_s - with_margin_s(lease.term_s)
+            record.age_s = max(1, _whole(now - granted_at))
+            record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
         record.relay_info, record.fqdn_flags = lease.relay_info[:_MAX_TEXT], lease.fqdn_flags
         return record
