@@ -14,8 +14,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from scapy.layers.inet import UDP
+from scapy.layers.inet6 import IPv6
+from scapy.layers.l2 import Ether
 
 from ddhcp.dhcp import udp_frame
+from ddhcp.dhcp6 import Ia, Message
+from ddhcp.dhcp6.constants import OPT_CLIENT_ID, OPT_IA_NA, SOLICIT
 from ddhcp.testbed import layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
@@ -84,12 +89,13 @@ class Prometheus:
 @pytest.fixture
 def watched(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[tuple[Mesh, Prometheus]]:
     """Two nodes, and Prometheus with the shipped rules and a copy of them with shorter delays."""
-    mesh = make_mesh(2)
+    mesh, ipv6 = make_mesh(2), tmp_path / "ipv6.toml"
+    ipv6.write_text('[[subnet]]\nnetwork = "2001:db8:1::/64"\ninterface = "client0"\n')
     with ExitStack() as stack:
         targets = []
         for realm in (0, 1):
             http = tmp_path / f"{realm}.sock"
-            mesh.start(realm, "-L", "-t", "2", "-b", "3", "--http", f"unix:{http}")
+            mesh.start(realm, "-L", "-t", "2", "-b", "3", "--http", f"unix:{http}", "-F", str(ipv6))
             forwarder = Forwarder(http)
             stack.callback(forwarder.close)
             targets.append(f"127.0.0.1:{forwarder.port}")
@@ -123,12 +129,22 @@ def send_malformed_packet(realm: int) -> None:
         link.send(frame)
 
 
+def send_solicit(realm: int) -> None:
+    """Send a DHCPv6 Solicit to the node of a realm."""
+    solicit = Message(SOLICIT, 1, {OPT_CLIENT_ID: b"\0\3\0\1\2\0\0\0\0\1"}, [Ia(OPT_IA_NA, 1)])
+    head = Ether(src="02:00:00:00:00:01", dst="33:33:00:01:00:02") / IPv6(src="fe80::1", dst="ff02::1:2")
+    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as link:
+        link.bind((layout.realm_bridge(realm), 0))
+        link.send(bytes(head / UDP(sport=546, dport=547) / solicit.encode()))
+
+
 def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Prometheus]) -> None:
     mesh, prometheus = watched
     wait_until(lambda: prometheus.values('up{job="ddhcp"}') == [1, 1], TIMEOUT_S, "both nodes to be scraped")
     mesh.wait_for_lease(mesh.join(0, UDHCPC), TIMEOUT_S)
 
     def empty() -> set[str]:
+        send_solicit(0)  # repeated, as the link-local address may still be tentative
         without = {expression for _, expression in panels() if not prometheus.values(expression)}
         # A healthy mesh drops no peer packets, so that query only has to be valid.
         return {expression for expression in without if "ddhcp_swarm_drops_total" not in expression}
