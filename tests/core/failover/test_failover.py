@@ -606,3 +606,31 @@ def test_the_first_claim_of_a_block_that_is_stored_for_a_reservation_is_no_loss_
     lan.run_for(60)
     members = [x for disk in lan.disks for replicas in disk.replica_sets.values() for x in replicas.members]
     assert {member.lost_at for member in members} == {None}
+
+
+def test_a_rebinding_client_that_names_its_dead_server_is_believed():
+    lan = VirtualLan()
+    lan.partition()
+    (client,) = lan.arrive(1, at=1)
+    lan.kill(1)
+    address = lan.held[client]
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_SERVER_ID: (FIRST_SERVER + 1).to_bytes(4, "big")}
+    request = Message(xid=1000, chaddr=mac(client).ljust(16, b"\0"), ciaddr=address, options=options)
+    lan.answers.clear()
+    lan.client_sends(0, request, source=address)
+    lan.run_for(3)
+    assert [(each.message.message_type, each.message.yiaddr) for each in lan.answers] == [(c.ACK, address)]
+
+
+def test_a_duplicate_of_an_acknowledged_reboot_gets_no_nak_while_the_reservations_differ():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.feed(1, e.Reconfigure(replace(lan.nodes[1].config, policy=reserving((client, FIRST_SERVER + 20)))))
+    lan.run_for(60)
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_REQUESTED_ADDRESS: lan.held[client].to_bytes(4, "big")}
+    request = Message(xid=1000, chaddr=mac(client).ljust(16, b"\0"), options=options)
+    lan.answers.clear()
+    for _ in range(2):
+        lan.client_sends(1, request)
+    lan.run_for(3)
+    assert {each.message.message_type for each in lan.answers} == {c.ACK}

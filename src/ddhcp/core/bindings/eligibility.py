@@ -146,7 +146,7 @@ class Eligibility(Component):
         if peer is None or not is_running or occasion is LOAN:
             misfit = self.misfit(client, address)
             if misfit is not None:
-                return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion) else misfit
+                return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion, now) else misfit
 
         # 2. Authority. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about.
         is_leased = is_running and holder is not None and holder.state is LEASED
@@ -277,7 +277,7 @@ class Eligibility(Component):
         responder = self._probes.responder(address, now)
         return evidence > A_WISH or not responder or client.chaddr.startswith(responder)
 
-    def is_left_to_partner(self, client: Applicant, address: int, occasion: Occasion) -> bool:
+    def is_left_to_partner(self, client: Applicant, address: int, occasion: Occasion, now: float) -> bool:
         """Return whether a running partner may have granted the address under another configuration.
 
         Neither node knows whose configuration is the newer one, so each answers for its own grants.
@@ -285,8 +285,8 @@ class Eligibility(Component):
         if occasion not in CLAIMS_A_LEASE or client.peer is not None:
             return False
         lease = self._leases.at(address)
-        if lease is not None and client.owns(lease) and lease.granted_at + SAME_GRANT_S > lease.renewed_at:
-            return False  # the latest grant is this node's
+        if lease is not None and client.owns(lease) and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
+            return False  # the latest grant is this node's, and did not answer a duplicate of this request
         if occasion is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
         is_unknown_here = self._leases.plan.scope_at(address) is None

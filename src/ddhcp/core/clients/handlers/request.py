@@ -61,7 +61,7 @@ class RequestHandler(Component):
             and reserved != address
             and occasion is not SELECTING
             and self._eligibility.misfit(exchange, address) is None
-            and not self._eligibility.is_left_to_partner(exchange, address, occasion)
+            and not self._eligibility.is_left_to_partner(exchange, address, occasion, now)
         ):
             retry = self._exchanges.continuation(exchange, partial(self._check, address, occasion))
             if self._moves.start(exchange, address, reserved, retry, now):
