@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from conversations.comparison import Deliberate, Difference
+from ddhcp.core.clients.dhcp6.replies import UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
 
 _INTERIM_S = 120
 
@@ -85,7 +86,15 @@ def _withholds_rapid_commit(found: Difference) -> bool:
     return is_advertised and {"has a partner", "is first on its link"} <= found.outcome.circumstances
 
 
+def _asks_again_soon(found: Difference) -> bool:
+    lacks_one = any(fact.endswith(" gets") and not value for fact, value in found.outcome.facts.items())
+    if not lacks_one or not found.fact.endswith(" timers"):
+        return False
+    return found.ours[0] in (WITHDRAWN_RETRY_S, UNSERVED_RETRY_S) and 0 <= found.theirs[1] - found.ours[1] <= 3
+
+
 DELIBERATE = (
+    Deliberate("One IA of a Reply gets nothing from its pool", _asks_again_soon),
     Deliberate("The first client of a relayed subnet asks a pair for Rapid Commit", _withholds_rapid_commit),
     Deliberate("A client that has released a lease hints at another", _prefers_last_address),
     Deliberate("An Information-request contains an IA", _drops_inform_with_ia),

@@ -263,3 +263,9 @@ def test_a_class_can_be_limited_to_one_family():
     client = lan.client()
     client.boot()
     assert (client.valid_s, lan.boot(1)) == (900, LEASE_S)
+
+
+def test_an_ia_without_any_pool_does_not_hasten_the_renewals():
+    client = server(replace(SUBNET, is_dynamic=False)).client()
+    assert client.boot() == client.renew() != []
+    assert client.reply.ias[1].t1_s == LEASE_S // 2

@@ -58,7 +58,7 @@ class Replies6(Component):
                 leases.insert(0, self._lease(each, terms, now))
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
-            elif each.withdrawn or (each.attempts and transaction.commits):
+            elif each.pool and (each.withdrawn or transaction.commits):
                 t1_s = min(t1_s, WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S)
             if leases or each.status is not None:
                 ias.append(Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
