@@ -16,8 +16,8 @@ from conversations.v4.site import INTERFACES, Site, address, sentinel
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.conflicts.arp_probe import UNIDENTIFIED
 from ddhcp.core.membership.failure_detection import BEACON
+from ddhcp.core.state.lease import UNIDENTIFIED
 from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.dhcp import Message, parse_udp_frame, udp_frame

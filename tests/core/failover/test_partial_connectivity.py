@@ -6,8 +6,11 @@ import random
 
 import pytest
 
+from ddhcp.core import NodeConfig, Pool
 from ddhcp.core.config import NEVER
+from support.roaming_helpers import lease
 from support.virtual_lan import VirtualLan
+from support.virtual_swarm import VirtualSwarm
 
 MAX_PACKETS = 20_000  # per server and run; a loop sends that many within a minute
 
@@ -35,3 +38,16 @@ def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_do
     assert lan.renew(clients) == {300}
     assert not any(node.inspect.redundancy(lan.now).unreplicated for node in lan.nodes)
     assert peer_down_after_s is None or not lan.duplicates
+
+
+def test_a_node_that_was_silent_when_replicas_were_chosen_is_added_once_it_is_heard():
+    swarm = VirtualSwarm(3, NodeConfig(Pool(0x0A000000, 24, 32), lease_time_s=60))
+    swarm.run_for(60)
+    swarm.cut = lambda sender, receiver: (sender, receiver) == (1, 0)
+    swarm.run_for(110)
+    address = lease(swarm, 0, 1)
+    swarm.run_for(1)
+    assert swarm.storing(address) == [0, 2]
+    swarm.cut = lambda sender, receiver: False
+    swarm.run_for(55)  # one announcement, and less than the lease
+    assert swarm.storing(address) == [0, 1, 2]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from test_suspend_resume import suspend_and_resume
 
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
@@ -120,3 +121,33 @@ def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
     lan.stop(1)
     lan.start(0)
     assert is_withheld(lan, client)
+
+
+def test_a_server_that_was_suspended_does_not_undo_a_release():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.kill(0)
+
+    def renew_and_release():
+        lan.keep_renewing([client], 4 * LEASE_S, at=1)
+        lan.give_back(client, at=1)
+
+    suspend_and_resume(lan, 0, meanwhile=renew_and_release)
+    lan.run_for(130)
+    assert lan.storing(lan.held[client]) == []
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_lease(seed):
+    lan = VirtualLan(3, seed=seed, lease_time_s=300)
+    (client,) = lan.arrive(1, at=1)
+    lan.kill(0)
+    lan.renew([client], at=1)
+    lan.give_back(client, at=1)
+    lan.run_for(250)
+    lan.loss = 0.2  # a retransmitted segment still has the restored lease
+    lan.start(0)
+    lan.loss = 0
+    lan.run_for(30)
+    assert lan.storing(lan.held[client]) == []

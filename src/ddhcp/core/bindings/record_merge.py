@@ -16,7 +16,19 @@ from ...swarm.sync import AddressRecord
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
-from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
+from ..state.lease import (
+    DECLINED,
+    KEPT,
+    LEASED,
+    MAX_UINT32,
+    OFFERED,
+    SELF,
+    UNIDENTIFIED,
+    Lease,
+    LeaseState,
+    belongs,
+    conflict_identity,
+)
 from .expiry_agreement import ExpiryAgreement
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
@@ -53,7 +65,7 @@ class RecordMerger(Component):
                 self._on_renewed(ours, record, sender, now)
             return True
         if order > 0:
-            if ours is not None and _is_still_in_use(ours, record):
+            if ours is not None and self._is_still_in_use(ours, record):
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
                 return False
@@ -101,6 +113,24 @@ class RecordMerger(Component):
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
         return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+
+    def _is_still_in_use(self, ours: Lease, record: AddressRecord) -> bool:
+        """Return whether a running lease outranks a newer record.
+
+        An address is reused without this node's agreement only after it was declared down, or after two nodes claimed
+        the block. A lease that runs then counts for more than no lease, or than one that was merely found in a store.
+        """
+        if ours.state is not LEASED:
+            return False
+        if record.state == wire.RECORD_DECLINED:  # the sender lacked the lease, and its probe found the client
+            return record.identity in (conflict_identity(ours.chaddr), conflict_identity(UNIDENTIFIED))
+        # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
+        is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
+        is_same_client = belongs(ours, record.identity, record.chaddr)
+        if record.state == wire.RECORD_FREE:
+            return is_confirmed or not (is_same_client and record.flags & wire.IS_RELEASED)
+        is_better_known = is_confirmed and not record.flags & wire.IS_CONFIRMED
+        return (record.state == wire.RECORD_ENDED or is_better_known) and not is_same_client
 
     def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a record is of a binding that was released here, and shows no grant after that."""
@@ -198,6 +228,7 @@ class RecordMerger(Component):
             # The margin must not become lease time, or replicas would prolong each other's records for ever.
             until = max(expires_at, lease.expires_at - margin_s(lease))
             self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
+            self._publisher.send(lease.address, now)  # the record may be stale, and a third member know of a release
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
         if not lease.is_covered(record.remaining_s):
@@ -222,18 +253,3 @@ class RecordMerger(Component):
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)
         if record.flags & wire.IS_OWN_GRANT and lease.place != sender:
             self._publisher.report_location(lease, sender, now)
-
-
-def _is_still_in_use(ours: Lease, record: AddressRecord) -> bool:
-    """Return whether a running lease outranks a newer record.
-
-    An address is reused without this node's agreement only after it was declared down, or after two nodes claimed the
-    block. A lease that runs then counts for more than no lease, or than one that was merely found in a store.
-    """
-    if ours.state is not LEASED or record.state == wire.RECORD_DECLINED:
-        return False
-    if record.state == wire.RECORD_FREE:
-        is_released = record.flags & wire.IS_RELEASED and belongs(ours, record.identity, record.chaddr)
-        return not is_released or ours.renewed_at > -math.inf
-    is_better_known = ours.renewed_at > -math.inf and not record.flags & wire.IS_CONFIRMED
-    return (record.state == wire.RECORD_ENDED or is_better_known) and not belongs(ours, record.identity, record.chaddr)

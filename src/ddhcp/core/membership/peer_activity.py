@@ -11,6 +11,7 @@ from ..identity.peer import Peer
 from ..pool import Pool
 from ..state.claim_lifetime import longest_period_s, longest_silence_s
 from ..state.component import Component, State
+from ..state.peers import Peers
 from .claim_sync import ClaimSync
 from .peer_log import PeerLog
 
@@ -25,6 +26,9 @@ class PeerActivity(Component):
 
     def on_message(self, source: NodeIdentity, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
         """Record a message and return its sender. ``home``: the sender's ``-N`` prefix, if it is not this node's."""
+        known = self._peers.get(source)
+        if known is not None and not known.partner_address and not Peers.is_alive(known, received_at):
+            self._replica_sets.review_incomplete()  # it was passed over while it was silent
         peer = self._peers.note_message(source, node_id, received_at)
         if home is not peer.home:
             self._peers.set_home(peer, home)

@@ -12,6 +12,7 @@ from ..records import StoredLease
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
 MAX_UINT32: Final = 0xFFFFFFFF
+UNIDENTIFIED: Final = b"\xff" * 6  # stands for the sender of an echo reply; no client can have it
 FREE_ROW: Final = "free"  # the stored state of an address without a client
 
 
@@ -153,14 +154,14 @@ def has_duplicate_id(lease: Lease) -> bool:
     return lease.identity[:1] == _DUPLICATE
 
 
-def conflict_identity(mac: bytes) -> bytes:
+def conflict_identity(chaddr: bytes) -> bytes:
     """Return the identity under which a device that uses an address without a lease is recorded."""
-    return _CONFLICT + mac
+    return _CONFLICT + chaddr[:_MAC_SIZE]
 
 
 def is_used_by(lease: Lease | StoredLease, chaddr: bytes) -> bool:
     """Return whether a binding records that this hardware address uses the address without a lease."""
-    return lease.identity == _CONFLICT + chaddr[:_MAC_SIZE]
+    return lease.identity == conflict_identity(chaddr)
 
 
 def is_held_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:

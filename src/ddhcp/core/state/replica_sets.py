@@ -299,6 +299,11 @@ class ReplicaSets:
         """Record that replicas have been selected for an address block, even if there was no candidate."""
         replicas.has_chosen_members = True
 
+    def review_incomplete(self) -> None:
+        """Have the replica sets reviewed that lack members, because there may be another candidate."""
+        count = self._context.config.replicas
+        self.to_review.update((x.index, None) for x in self._sets.values() if len(x.peers) < count)
+
     def note_refusal(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
         """Remove a node that has left a replica set or refuses to join it, and do not invite it again."""
         replicas.refused = (*replicas.refused, node)

@@ -7,9 +7,9 @@ import socket
 import struct
 from collections import OrderedDict
 
-from ...core.clients.conflicts.arp_probe import UNIDENTIFIED
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
+from ...core.state.lease import UNIDENTIFIED
 
 _ECHO_REPLY, _ECHO_REQUEST = 0, 8
 _SOL_RAW, _ICMP_FILTER = 255, 1  # raw(7)

@@ -24,7 +24,7 @@ class _Grant:
     """A client's latest ACK.
 
     ``known_since`` holds the servers that sent it or have had time to replicate it, ``knew_before`` the same for the
-    earlier ACKs of that address.
+    earlier ACKs of that address. ``is_left``: the client has accepted an offer of another address.
     """
 
     address: int
@@ -35,6 +35,7 @@ class _Grant:
     known_since: dict[int, float]
     knew_before: set[int]
     ignored: int = 0
+    is_left: bool = False
 
 
 class ContinuityChecker:
@@ -83,6 +84,11 @@ class ContinuityChecker:
             and availability.stable_s >= availability.sync_s
             and self._observer.engine.now - lost_at > setup.longest_lease_s
         )
+
+    def selected(self, client: Client, address: int) -> None:
+        """Record that a client accepts an offer. If it is of another address, its lease ends before the ACK leaves."""
+        if (grant := self._grants.get(client.number)) is not None and grant.address != address:
+            grant.is_left = True
 
     def packet_lost(self, client: Client) -> None:
         """Start counting a simulated client's unanswered requests again."""
@@ -167,7 +173,7 @@ class ContinuityChecker:
         is_mixed = now < self._availability.upgraded_at + self._availability.sync_s  # releases do not share replicas
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= now or is_mixed:
+            if grant.until <= now or grant.is_left or is_mixed:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]

@@ -199,6 +199,8 @@ class LanSimulation(World):
             self._carry(client, message, destination, servers)
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
+        if message.message_type == c.REQUEST and client.state is ClientState.REQUESTING:
+            self._continuity.selected(client, message.requested_address or 0)
         if message.message_type == c.RELEASE:
             self._continuity.release_sent(client, servers)
         if message.message_type in (c.RELEASE, c.DECLINE):

@@ -24,7 +24,6 @@ FRESH_S: Final = 10.0  # how long a result is valid
 BROADCAST_DELAY_S: Final = 0.5
 MAX_WAIT_S: Final = 8.0  # in the queue of a limited rate; the address is set aside for its client only a little longer
 NOBODY: Final = b""
-UNIDENTIFIED: Final = b"\xff" * 6  # stands for the sender of an echo reply; no client can have it
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
 Callback = Callable[[float], None]  # called with the instant at which the probe ends

@@ -9,9 +9,9 @@ from ...bindings.termination import Termination
 from ...events import AddressProbed
 from ...policy import Probe
 from ...state.component import Component, State
-from ...state.lease import LEASED, OFFERED, Lease, LeaseState, belongs
+from ...state.lease import LEASED, OFFERED, UNIDENTIFIED, Lease, LeaseState, belongs
 from ..exchange import Exchange
-from .arp_probe import NOBODY, ROUTED, UNIDENTIFIED, ArpProbes, Callback
+from .arp_probe import NOBODY, ROUTED, ArpProbes, Callback
 from .duplicate_client_id import DuplicateClientIds
 from .probe_sender import ANSWER_WINDOW_S
 from .probed_addresses import ProbedAddresses
