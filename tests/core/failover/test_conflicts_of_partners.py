@@ -1,4 +1,4 @@
-"""A server that lacks a lease's record finds its client by a probe, and then meets the partner that granted it."""
+"""A server that lacks its partner's leases finds their clients by probing."""
 
 from __future__ import annotations
 
@@ -35,3 +35,23 @@ def test_a_lease_outlasts_a_conflict_only_if_its_own_client_answered(is_holder, 
     lan.partition(False)
     lan.run_for(130)
     assert lan.storing(lan.held[client]) == storing
+
+
+@pytest.mark.parametrize("record", ["leased", "expired", "released"])
+def test_a_server_that_returns_alone_probes_the_address_of_its_former_client(record):
+    lan = ProbedLan()
+    (former,) = lan.arrive(1, at=1)
+    if record == "released":
+        lan.give_back(former, at=1)
+    lan.stop(1)
+    lan.run_for(2 * LEASE_S if record == "expired" else 700)
+    if record == "leased":
+        lan.give_back(former, at=0)
+    (holder,) = [client for client in lan.arrive(126, at=0) if lan.held[client] == lan.held[former]]
+    lan.responders[lan.held[holder]] = mac(holder)
+    lan.kill(0)
+    lan.start(1)
+    assert lan.reboot([former], at=1) == {0}
+    del lan.responders[lan.held[holder]]
+    lan.run_for(20)
+    assert lan.reboot([former], at=1) != {0}

@@ -160,12 +160,16 @@ class Eligibility(Component):
             if not self._context.can_commit or not self._authority.may_grant(address, shortest_s, now):
                 return Refusal.NOT_AVAILABLE
 
-        # 3. An address that is bound goes to its holder alone.
-        # This node is off; a lease expires; the partner gives its address to another client; this node returns.
-        is_outdated = is_believed and holder is not None and holder.state is KEPT
-        may_probe = is_outdated and occasion in (REBOOTING, SELECTING) and self._probes.can_probe_scope(client.scope)
-        is_stale = is_own and may_probe
-        if holder is not None and is_taken(holder.state) and not (is_stale or (is_outdated and not is_own)):
+        # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this
+        # node returns alone, and the first client reboots with the address. An offer is probed at its REQUEST.
+        may_be_outdated = is_believed or (is_leased and now < self._context.absence.waits_until)
+        if may_be_outdated and is_own and occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client):
+            refusal = self._probe_refusal(client, address, occasion, now)
+            if refusal is not None:
+                return refusal
+
+        # 3. An address that is bound goes to its holder alone, unless the partner may have ended that binding.
+        if holder is not None and is_taken(holder.state) and (is_own or not is_believed or holder.state is not KEPT):
             absence = self._context.absence
             if not is_own and occasion in CLAIMS_A_LEASE and (now < absence.waits_until or absence.has_resigned):
                 return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
@@ -185,17 +189,7 @@ class Eligibility(Component):
                     return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
             if holder.state is KEPT and leases.is_reserved(address):
                 return Refusal.NOT_AVAILABLE  # excluded since it was leased
-            if is_own and holder.chaddr == client.chaddr:
-                # Rule 11. This node is off; the client releases; the partner leases the address to another client;
-                # this node returns alone, and the first client reboots with the address.
-                is_doubtful = now < absence.waits_until and holder.state is LEASED
-                if not is_doubtful or occasion not in (OFFER, SELECTING, REBOOTING) or not self._can_probe(client):
-                    return None
-                responder = self._probes.responder(address, now)
-                if responder is None and occasion is not OFFER:
-                    return Refusal.UNPROBED
-                return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
-            if self._is_same_host(client, holder):
+            if (is_own and holder.chaddr == client.chaddr) or self._is_same_host(client, holder):
                 return None
             if peer is not None:
                 # The REQUEST that follows a lookup is matched by hardware address alone.
@@ -203,10 +197,7 @@ class Eligibility(Component):
             if not is_own:
                 return Refusal.IN_USE
             # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
-            responder = self._probes.responder(address, now) if holder.state in HELD else b""
-            if responder is None and occasion is not OFFER and self._probes.can_probe_scope(client.scope):
-                return Refusal.UNPROBED
-            return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
+            return self._probe_refusal(client, address, occasion, now) if holder.state in HELD else None
 
         # 4. An unbound address goes to a client that may have one more.
         is_reserved = leases.plan.reservation(address) is not None
@@ -235,7 +226,7 @@ class Eligibility(Component):
 
         # 5. No other device may use it. An offer is probed later, while the address is set aside.
         mode = self._context.config.policy.conflicts.probe
-        if occasion is OFFER or (is_own and not is_stale) or is_reserved or may_be_leased:
+        if occasion is OFFER or is_own or is_reserved or may_be_leased:
             return None
         if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
             return None  # DHCPv6 clients detect duplicates themselves
@@ -251,8 +242,15 @@ class Eligibility(Component):
             return Refusal.UNPROBED
         # The client's own MAC may stand for another client behind it.
         is_shared = leases.taken_by(client.chaddr, client.scope) or (holder and holder.chaddr == client.chaddr)
-        is_itself = responder == client.chaddr[:_MAC_SIZE] and (is_stale or not is_shared)
+        is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
+
+    def _probe_refusal(self, client: Applicant, address: int, occasion: Occasion, now: float) -> Refusal | None:
+        """Return why a probe does not show that a client's own address is unused by other devices, or None."""
+        responder = self._probes.responder(address, now)
+        if responder is None and occasion is not OFFER and self._probes.can_probe_scope(client.scope):
+            return Refusal.UNPROBED
+        return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
 
     def _can_probe(self, client: Applicant) -> bool:
         is_enabled = self._context.config.policy.conflicts.probe is not Probe.NEVER
