@@ -13,6 +13,7 @@ from bench.network import HOSTS
 from bench.servers import ADDRESS
 
 RETRY_S = 0.5
+WARM_UP_S = 1.0  # uses up the CPU time that an idle ddhcp may spend beyond its share
 _HEAD = struct.pack(">HHHHH", 0x0100, 1, 0, 0, 0)  # after the ID: recursion desired, one question
 _A_IN = b"\0\0\1\0\1"  # the root label, type A, class IN
 _IDS = 1 << 16
@@ -59,17 +60,22 @@ def measure(servers: Servers, window: int, seconds: float) -> dict[str, float]:
         end.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", 0, int(RETRY_S * 1e6)))
         queries = _Queries(end)
         servers.wait_until(queries.probe, "a DNS answer")
-        done = failed = retries = 0
-        cpu_s, began = servers.cpu_s(), time.perf_counter()
         queries.send(window)
-        while (taken_s := time.perf_counter() - began) < seconds:
-            try:
-                is_right = queries.is_answered()
-            except BlockingIOError:
-                retries += window
-                queries.send(window)
-                continue
-            done, failed = done + is_right, failed + (not is_right)
-            queries.send(1)
-        cpu_us = (servers.cpu_s() - cpu_s) * 1e6 / max(1, done)
-        return {"done": done, "failed": failed, "retries": retries, "per_s": done / taken_s, "server_cpu_us": cpu_us}
+        _run(servers, queries, window, min(seconds, WARM_UP_S))
+        return _run(servers, queries, window, seconds)
+
+
+def _run(servers: Servers, queries: _Queries, window: int, seconds: float) -> dict[str, float]:
+    done = failed = retries = 0
+    cpu_s, began = servers.cpu_s(), time.perf_counter()
+    while (taken_s := time.perf_counter() - began) < seconds:
+        try:
+            is_right = queries.is_answered()
+        except BlockingIOError:
+            retries += window
+            queries.send(window)
+            continue
+        done, failed = done + is_right, failed + (not is_right)
+        queries.send(1)
+    cpu_us = (servers.cpu_s() - cpu_s) * 1e6 / max(1, done)
+    return {"done": done, "failed": failed, "retries": retries, "per_s": done / taken_s, "server_cpu_us": cpu_us}

@@ -17,7 +17,8 @@ from .ddns.tsig_key import TsigKey, parse_key
 MAX_KEY_FILE_BYTES = 16384
 _MAKE_KEY = "tsig-keygen ddhcp"
 _NEEDS_DNSPYTHON = (
-    "{} needs the Python package dnspython; install it with `pip install dnspython` or `apt install python3-dnspython`"
+    f"{names.DDNS_SERVERS.key} needs the Python package dnspython; "
+    "install it with `pip install dnspython` or `apt install python3-dnspython`"
 )
 
 
@@ -61,22 +62,19 @@ class NamesConfig:
             from .ddns.client import DnsClient
             from .ddns.updates import DnsUpdates
         except ImportError:
-            raise StartError(_NEEDS_DNSPYTHON.format(names.DDNS_SERVERS.key)) from None
+            raise StartError(_NEEDS_DNSPYTHON) from None
         return DnsUpdates([DnsClient(*names.parse_server(x), self.key) for x in self.ddns.servers], self.ddns.ttl_s)
 
 
 def names_config(settings: Settings) -> NamesConfig:
-    """Read the TSIG key and import dnspython, before the daemon drops its privileges. Raises :class:`StartError`."""
+    """Read the TSIG key and import the outputs, before the daemon drops its privileges. Raises :class:`StartError`."""
     file, path = settings[names.FILE], settings[names.DDNS_KEY_FILE]
     config = NamesConfig(
         file=Path(file) if file is not None else None,
         listen=tuple(dict.fromkeys(map(names.parse_listen, settings[names.LISTEN]))),
     ).with_policy(settings)
     if config.listen:
-        try:
-            from .answers import service  # noqa: F401
-        except ModuleNotFoundError:
-            raise StartError(_NEEDS_DNSPYTHON.format(names.LISTEN.key)) from None
+        from .answers import service  # noqa: F401
     if config.ddns is not None:
         config.dns_updates()
     try:

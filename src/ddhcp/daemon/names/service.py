@@ -81,7 +81,7 @@ class NameService:
         self._answers = None
         steps = {"names": self.publish, "names-poll": self._poll, "ddns": self._update_dns}
         if config.listen:
-            from .answers.service import DnsAnswers  # needs dnspython
+            from .answers.service import DnsAnswers  # lazy, to save memory
 
             self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn)
             steps["dns"] = self._answers.server.serve

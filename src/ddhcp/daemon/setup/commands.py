@@ -15,7 +15,6 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from importlib.util import find_spec
 from ipaddress import IPv4Address, ip_address
 from pathlib import Path
 from typing import Any
@@ -162,8 +161,6 @@ class _Setup:
                 "them, run this again, and then `ddhcp join` on each"
             )
         policy, answers_dns = ("", self._options.answer_dns) if self._is_join else self._choose_policy(link, earlier)
-        if answers_dns and find_spec("dns") is None:
-            raise StartError("DNS answers need dnspython; install python3-dnspython, or the extra ddhcp[dns]")
         local = self._local_settings(link, earlier, nearby)
         if answers_dns:
             local.setdefault(names.LISTEN.key, f"{link.address.ip}:{names.SUGGESTED_PORT}")
@@ -244,7 +241,7 @@ class _Setup:
             if not routers:
                 self._dialogue.warn("clients get no router. To name one: ddhcpctl config set router=ADDRESS")
         domain = options.domain
-        if not domain and names.DOMAIN.key not in earlier.policy and find_spec("dns") is not None:
+        if not domain and names.DOMAIN.key not in earlier.policy:
             question = "Domain in which to answer DNS for the clients, such as home.arpa"
             domain = ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
         values = {

@@ -7,7 +7,6 @@ import errno
 import selectors
 import socket
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
@@ -16,8 +15,8 @@ from typing import Protocol
 
 from ....console.errors import StartError
 from ....settings.names import SUGGESTED_PORT, join_address
+from .udp import MAX_QUERY_BYTES, UdpQueries
 
-MAX_QUERY_BYTES = 1232  # real queries have fewer than 400
 MAX_CONNECTIONS = 64  # the one that has been idle longest makes room
 IDLE_TIMEOUT_S = 10.0  # without a complete query (RFC 7766 6.2.3)
 MAX_QUERIES_PER_S = 1000  # from one address, so that one host cannot crowd out the others
@@ -25,7 +24,7 @@ MAX_SOURCES = 4096  # addresses per second
 CPU_SHARE = 0.25  # of one core; the kernel drops the datagrams that do not fit
 CPU_BURST_S = 0.1
 _WAIT_S = 1.0
-_IP_PKTINFO, _IP_FREEBIND = 8, 15  # ip(7)
+_IP_FREEBIND = 15  # ip(7)
 _CURES = {
     errno.EADDRINUSE: f"another program, such as a resolver, has that port; choose another, such as {SUGGESTED_PORT}",
     errno.EACCES: f"ports below 1024 need CAP_NET_BIND_SERVICE; choose a higher one, such as {SUGGESTED_PORT}",
@@ -35,12 +34,12 @@ _CURES = {
 class Respond(Protocol):
     """Returns the response to a DNS message, if any."""
 
-    def __call__(self, wire: bytes, *, is_tcp: bool) -> bytes | None: ...
+    def __call__(self, message: bytes, *, is_tcp: bool) -> bytes | None: ...
 
 
 @dataclass(slots=True)
 class _Connection:
-    source: str
+    source: bytes
     closes_at: float
     received: bytearray = field(default_factory=bytearray)
 
@@ -63,7 +62,7 @@ class DnsServer:
         self._listeners: dict[tuple[str, int], list[socket.socket]] = {}
         self._further_open: frozenset[tuple[str, int]] = frozenset()
         self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
-        self._queries: Counter[str] = Counter()  # by source, in the current second
+        self._queries: dict[bytes, int] = {}  # by packed source address, in the current second
         self._second_ends_at = self._cpu_repaid_at = 0.0
         for host, port in addresses:
             if reason := self._open(host, port):
@@ -106,15 +105,13 @@ class DnsServer:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         if kind == socket.SOCK_STREAM:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        elif is_ipv6:
-            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+            handler: Callable[[float], None] = partial(self._accept, listener)
         else:
-            listener.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            handler = UdpQueries(listener, self._answer).serve
         listener.bind(socket.getaddrinfo(host.encode(), port, flags=socket.AI_NUMERICHOST)[0][4])  # resolves "%eth0"
         if kind == socket.SOCK_STREAM:
             listener.listen(MAX_CONNECTIONS)
-        handler = self._accept if kind == socket.SOCK_STREAM else self._read_datagram
-        self._selector.register(listener, selectors.EVENT_READ, partial(handler, listener))
+        self._selector.register(listener, selectors.EVENT_READ, handler)
 
     def serve(self) -> float:
         """Wait up to a second for DNS queries and answer them. Returns the pause before the next call."""
@@ -139,32 +136,22 @@ class DnsServer:
             each.close()
         self._selector.close()
 
-    def _answer(self, wire: bytes, source: str, *, is_tcp: bool) -> bytes | None:
-        response = None
-        has_room = source in self._queries or len(self._queries) < MAX_SOURCES
-        if has_room and self._queries[source] < MAX_QUERIES_PER_S and len(wire) <= MAX_QUERY_BYTES:
-            self._queries[source] += 1
-            response = self._respond(wire, is_tcp=is_tcp)
+    def _answer(self, query: bytes, source: bytes, *, is_tcp: bool = False) -> bytes | None:
+        response, earlier = None, self._queries.get(source, 0)
+        has_room = earlier or len(self._queries) < MAX_SOURCES
+        if has_room and earlier < MAX_QUERIES_PER_S and len(query) <= MAX_QUERY_BYTES:
+            self._queries[source] = earlier + 1
+            response = self._respond(query, is_tcp=is_tcp)
         self.counts["dropped" if response is None else "answered"] += 1
         return response
-
-    def _read_datagram(self, listener: socket.socket, now: float) -> None:
-        wire, destination, _, source = listener.recvmsg(MAX_QUERY_BYTES + 1, socket.CMSG_SPACE(20))
-        if (response := self._answer(wire, source[0], is_tcp=False)) is not None:
-            # On a wildcard socket, too, the response must come from the address that was asked. Routing picks the
-            # interface, whose index is the first field for IPv4 and the last for IPv6.
-            sender = [
-                (level, kind, bytes(4) + info[4:] if level == socket.IPPROTO_IP else info[:16] + bytes(4))
-                for level, kind, info in destination
-            ]
-            listener.sendmsg([response], sender, 0, source)
 
     def _accept(self, listener: socket.socket, now: float) -> None:
         connection, source = listener.accept()
         connection.setblocking(False)
         if len(self._connections) >= MAX_CONNECTIONS:
             self._disconnect(next(iter(self._connections)))
-        self._connections[connection] = _Connection(source[0], now + IDLE_TIMEOUT_S)
+        address = socket.inet_pton(listener.family, source[0].partition("%")[0])
+        self._connections[connection] = _Connection(address, now + IDLE_TIMEOUT_S)
         self._selector.register(connection, selectors.EVENT_READ, partial(self._read_stream, connection))
 
     def _read_stream(self, connection: socket.socket, now: float) -> None:

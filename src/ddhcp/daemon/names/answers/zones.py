@@ -9,9 +9,9 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 
 from ....settings.forwarding_rules import reverse_zones
 from ..table import Name
+from .wire import Labels
 
 Address = IPv4Address | IPv6Address
-Labels = tuple[bytes, ...]  # a domain name in lower case, without the root
 _IN_ADDR = (b"in-addr", b"arpa")
 _IP6, _IP6_DIGITS = (b"ip6", b"arpa"), 32
 _DIGITS = frozenset(b"%x" % digit for digit in range(16))
@@ -23,7 +23,7 @@ def labels_of(name: str) -> Labels:
     return tuple(name.encode().split(b"."))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Records:
     """What a zone holds at one name. ``exists``: it has records, or names below it may (RFC 8020)."""
 
@@ -78,10 +78,11 @@ class Authority:
         """Return the closest zone that contains a name, or None if the name is not the swarm's."""
         octets = _octets(name)
         address = IPv4Address(bytes(octets)) if octets is not None and len(octets) == 4 else None
-        for zone in (name[cut:] for cut in range(len(name))):
+        for cut in range(len(name)):
+            networks = self._networks.get(name[cut:])
             # A subnet smaller than a /24 shares its reverse zone with addresses of which this node knows nothing.
-            if zone in self._networks and (address is None or any(address in each for each in self._networks[zone])):
-                return zone
+            if networks is not None and (address is None or any(address in each for each in networks)):
+                return name[cut:]
         return None
 
     def has_names_below(self, name: Labels) -> bool:
@@ -94,9 +95,10 @@ class Authority:
 
 def _octets(name: Labels) -> list[int] | None:
     """Return the leading octets of the IPv4 addresses that a reverse name stands for; None for other names."""
-    if name[-2:] != _IN_ADDR or not all(label in _OCTETS for label in name[:-2]):
+    if name[-2:] != _IN_ADDR:
         return None
-    return [_OCTETS[label] for label in reversed(name[:-2])]
+    octets = [_OCTETS.get(label, -1) for label in reversed(name[:-2])]
+    return None if -1 in octets else octets
 
 
 class Zones:

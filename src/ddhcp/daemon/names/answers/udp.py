@@ -1,0 +1,54 @@
+"""Answer the DNS queries on a UDP socket in batches, with two system calls for each batch."""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import Callable
+
+from ...links.datagrams import HEADER, SendQueue, Slots
+from .wire import MAX_UDP_BYTES
+
+MAX_QUERY_BYTES = 1232  # real queries have fewer than 400
+BATCH = 32  # holds the GIL for less than one switch interval
+_IP_PKTINFO = 8  # ip(7)
+
+
+class UdpQueries:
+    """Replies to each query with ``answer(query, packed source address)``, unless that is None. Raises OSError.
+
+    A query that is too long is passed on cut to ``MAX_QUERY_BYTES + 1``.
+    """
+
+    def __init__(self, listener: socket.socket, answer: Callable[[bytes, bytes], bytes | None]) -> None:
+        self._descriptor, self._answer = listener.fileno(), answer
+        # On a wildcard socket, too, the response must come from the address that was asked. Routing picks the
+        # interface, so its index in struct in_pktinfo or in6_pktinfo is left zero.
+        if listener.family == socket.AF_INET6:
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+            self._header = HEADER.pack(socket.CMSG_LEN(20), socket.IPPROTO_IPV6, socket.IPV6_PKTINFO)
+            self._name, self._pktinfo = struct.Struct("8x16s4x"), struct.Struct(f"{HEADER.size}s16s4x0N")
+        else:
+            listener.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            self._header = HEADER.pack(socket.CMSG_LEN(12), socket.IPPROTO_IP, _IP_PKTINFO)
+            self._name, self._pktinfo = struct.Struct("4x4s8x"), struct.Struct(f"{HEADER.size}s4x4s4x0N")
+        self._queries = Slots(BATCH, MAX_QUERY_BYTES + 1, self._name.size, self._pktinfo.size)
+        self._responses = SendQueue(listener, BATCH, MAX_UDP_BYTES, self._name.size, self._pktinfo.size)
+        self._sends_from: bytes | None = None
+
+    def serve(self, now: float) -> None:
+        """Answer up to ``BATCH`` waiting queries. A response that cannot be sent is lost alone. Raises OSError."""
+        slots, name_size = self._queries, self._name.size
+        received = slots.receive(self._descriptor)
+        sources = slots.socket_addresses(len(received), self._name)
+        destinations = slots.ancillary_data(len(received), self._pktinfo)
+        for index, (_, _, length) in enumerate(received):
+            start = index * slots.size
+            response = self._answer(slots.payload[start : start + length].tobytes(), sources[index][0])
+            if response is None:
+                continue
+            if (asked := destinations[index][1]) != self._sends_from:
+                self._responses.set_control(self._pktinfo.pack(self._header, asked))
+                self._sends_from = asked
+            self._responses.add(response, bytes(slots.names[index * name_size : (index + 1) * name_size]))
+        self._responses.flush()

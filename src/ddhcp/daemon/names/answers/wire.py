@@ -1,0 +1,135 @@
+"""Read DNS queries and write responses (RFC 1035 4, RFC 6891 6).
+
+A server of five record types needs little of the format, and a general DNS library takes twenty times the CPU time.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+Labels = tuple[bytes, ...]  # a domain name in lower case, without the root
+
+A, NS, SOA, PTR, AAAA, OPT, TSIG, IXFR, AXFR, ANY = 1, 2, 6, 12, 28, 41, 250, 251, 252, 255  # types
+IN = 1  # class
+NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED, BADVERS = 0, 1, 2, 3, 4, 5, 16
+QR, OPCODE, AA, TC, RD = 0x8000, 0x7800, 0x0400, 0x0200, 0x0100  # in the header's flags
+
+MAX_UDP_BYTES = 1232  # with EDNS; avoids fragmentation
+PLAIN_UDP_BYTES = 512
+HEADER = struct.Struct("!6H")  # id, flags, and the sizes of the four sections
+_MAX_QUERY_RECORDS = 2  # an OPT record, and the SOA record of an IXFR; bounds the cost of parsing
+_MAX_LABEL_BYTES, _MAX_NAME_BYTES = 63, 255
+_POINTER = 0xC000
+_QUESTION = struct.Struct("!HH")  # after the name: type and class
+_RECORD = struct.Struct("!HHIH")  # after the name: type, class, TTL, and the size of the data
+_SOA_NUMBERS = struct.Struct("!5I")  # serial, refresh, retry, expire, negative TTL
+
+
+class Malformed(ValueError):
+    """The message is not a query that this server can read."""
+
+
+@dataclass(slots=True)
+class Query:
+    """A standard query.
+
+    ``question``: that section as it was sent, since resolvers check the case of the name. ``edns_version``: -1 without
+    EDNS. ``udp_bytes``: the largest response that may be sent over UDP.
+    """
+
+    number: int
+    flags: int
+    question: bytes
+    name: Labels
+    rdtype: int
+    rdclass: int
+    edns_version: int = -1
+    udp_bytes: int = PLAIN_UDP_BYTES
+
+
+def read_query(message: bytes) -> Query:
+    """Parse a query. EDNS options, such as cookies, are ignored (RFC 6891 6.1.2). Raises :class:`Malformed`."""
+    try:
+        number, flags, questions, answers, authorities, additional = HEADER.unpack_from(message)
+        records = answers + authorities + additional
+        if questions != 1 or records > _MAX_QUERY_RECORDS:
+            raise Malformed("wrong number of records")
+        name, at = _read_labels(message.lower(), HEADER.size)  # no length is a capital letter
+        if message[at]:
+            raise Malformed("the first name has nothing to point to")
+        end = at + 1 + _QUESTION.size
+        query = Query(number, flags, message[HEADER.size : end], name, *_QUESTION.unpack_from(message, at + 1))
+        for index in range(records):
+            end = _read_record(message, end, query, is_additional=index >= answers + authorities)
+    except (IndexError, struct.error):
+        raise Malformed("too short") from None
+    if end != len(message):
+        raise Malformed("wrong length")
+    return query
+
+
+def _read_labels(message: bytes, start: int) -> tuple[Labels, int]:
+    """Return the labels of a name, and the position of the root label or the pointer that ends it."""
+    labels, at = [], start
+    while 0 < (size := message[at]) <= _MAX_LABEL_BYTES:
+        labels.append(message[at + 1 : (at := at + 1 + size)])
+    if 0 < size < _POINTER >> 8 or at - start >= _MAX_NAME_BYTES:
+        raise Malformed("a label or name is too long")
+    return tuple(labels), at
+
+
+def _read_record(message: bytes, start: int, query: Query, *, is_additional: bool) -> int:
+    """Apply an OPT record to ``query``, or skip another record. Returns where it ends."""
+    at = _read_labels(message, start)[1] if message[start] else start
+    at += 2 if message[at] else 1
+    rdtype, rdclass, ttl, size = _RECORD.unpack_from(message, at)
+    if rdtype == OPT:
+        if not is_additional or message[start] or query.edns_version >= 0:
+            raise Malformed("a misplaced OPT record")
+        query.edns_version, query.udp_bytes = ttl >> 16 & 0xFF, max(PLAIN_UDP_BYTES, min(MAX_UDP_BYTES, rdclass))
+    elif rdtype == TSIG:
+        raise Malformed("a signature that cannot be verified")
+    end: int = at + _RECORD.size + size
+    return end
+
+
+def write_name(name: Labels) -> bytes:
+    """Encode a domain name without compression."""
+    return b"".join([len(label).to_bytes() + label for label in name]) + b"\0"
+
+
+def point_to(query: Query, suffix: Labels) -> bytes:
+    """Encode the name in a query, or a suffix of it, as a pointer into the question (RFC 1035 4.1.4)."""
+    at = HEADER.size
+    for _ in range(len(query.name) - len(suffix)):
+        at += 1 + query.question[at - HEADER.size]
+    return (_POINTER | at).to_bytes(2)
+
+
+def write_soa(name_server: Labels, zone: bytes, negative_ttl_s: int) -> bytes:
+    """Encode the data of an SOA record. There are no secondaries, so of its numbers only the negative TTL matters."""
+    return write_name(name_server) + b"\x0ahostmaster" + zone + _SOA_NUMBERS.pack(1, 3600, 600, 86400, negative_ttl_s)
+
+
+def write_record(owner: bytes, rdtype: int, ttl_s: int, data: bytes) -> bytes:
+    """Encode a resource record from its encoded name and data."""
+    return owner + _RECORD.pack(rdtype, IN, ttl_s, len(data)) + data
+
+
+def write_response(
+    query: Query, rcode: int, flags: int = 0, answers: Sequence[bytes] = (), authorities: Sequence[bytes] = ()
+) -> bytes:
+    """Encode the response to a query from encoded records. It has an OPT record if the query had one."""
+    has_edns = query.edns_version >= 0
+    flags |= QR | query.flags & RD | rcode & 0xF
+    header = HEADER.pack(query.number, flags, 1, len(answers), len(authorities), has_edns)
+    opt = b"\0" + _RECORD.pack(OPT, MAX_UDP_BYTES, rcode >> 4 << 24, 0) if has_edns else b""
+    return b"".join((header, query.question, *answers, *authorities, opt))
+
+
+def write_rejection(message: bytes, rcode: int) -> bytes:
+    """Encode the response to a message of which only the header was read."""
+    number, flags, *_ = HEADER.unpack_from(message)
+    return HEADER.pack(number, QR | flags & (OPCODE | RD) | rcode, 0, 0, 0, 0)
