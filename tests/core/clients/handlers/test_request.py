@@ -6,9 +6,9 @@ import pytest
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
-from ddhcp.core.policy import Policy
+from ddhcp.core.policy import AddressRange, ClientClass, Policy
 from ddhcp.dhcp import constants as c
-from support.segment import EVERYBODY, POOL, SERVER, Segment, address, discover, request
+from support.segment import EVERYBODY, POOL, SERVER, Segment, address, discover, mac, request
 from support.virtual_swarm import VirtualSwarm
 
 OTHER = address("192.0.2.7")
@@ -84,6 +84,18 @@ def test_d6_init_reboot_of_a_known_client() -> None:
     assert segment.ask(request(o50=bound)).kind == c.ACK
     other = bound + 1 if POOL.index_of(bound + 1) == POOL.index_of(bound) else bound - 1
     assert segment.ask(request(o50=other)).kind == c.NAK
+
+
+def test_d6_a_non_authoritative_server_refuses_a_known_client_an_address_outside_its_class_range() -> None:
+    """An address outside all ranges may be another server's, and so may any address of an unknown client."""
+    ordinary, phones = (AddressRange(POOL.prefix + first, POOL.prefix + first + 31) for first in (64, 128))
+    members = ClientClass("phones", mac_prefixes=(mac(1), mac(2)), ranges=(phones,))
+    segment = Segment(Policy(authoritative=False, ranges=(ordinary,), classes=(members,)))
+    segment.pass_time(10)
+    assert phones.first <= segment.lease(1) <= phones.last
+    assert segment.ask(request(1, o50=ordinary.first)).kind == c.NAK
+    assert segment.send(request(1, o50=POOL.prefix + 200)) == []
+    assert segment.send(request(2, o50=ordinary.first)) == []
 
 
 def test_d7_init_reboot_of_an_unknown_client() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ...bindings.eligibility import RENEWING, SELECTING, Occasion, Refusal
 from ...state.component import Component, State
-from ...state.lease import ACTIVE, OFFERED, Lease, is_taken
+from ...state.lease import ACTIVE, LEASED, OFFERED, Lease, is_taken
 from ..admission.gate import Admission
 from ..allocation.commit import LeaseCommitter
 from ..conflicts.arp_probe import Callback
@@ -66,11 +66,19 @@ class AckNakDecider(Component):
         is_foreign_network = address not in exchange.policy.network or address in self._context.pool
         may_refuse = self._context.config.policy.authoritative and (is_foreign_network or occasion is RENEWING)
         is_ours = occasion is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
-        if is_ours or may_refuse or exchange.owns(self._leases.at(address)):
+        if is_ours or may_refuse or self._has_record(exchange, address):
             self._replies.nak(exchange, refusal.value, address, now)
             return
         self._context.count_for(address, "unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+
+    def _has_record(self, exchange: Exchange, address: int) -> bool:
+        """Return whether the client had ``address``, or has another lease, and ``address`` is ours to lease."""
+        if exchange.owns(self._leases.at(address)):
+            return True
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        is_in_range = address in exchange.policy.network and self._leases.plan.is_in_ranges(address)
+        return is_in_range and lease is not None and lease.state is LEASED
 
     def refuse(self, exchange: Exchange, address: int, refusal: Refusal, now: float, retry: Callback) -> None:
         """Answer a request for an address of this node that the client may not have now; ``retry`` follows a probe."""
