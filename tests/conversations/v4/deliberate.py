@@ -75,6 +75,18 @@ def _takes_rebind_for_selection(found: Difference) -> bool:
     return is_unknown and found.fact == "ACK echoes ciaddr"
 
 
+def _prefers_last_address(found: Difference) -> bool:
+    outcome = found.outcome
+    has_released = "is remembered" in outcome.circumstances and "has a running lease" not in outcome.circumstances
+    is_hint = (outcome.step.action, outcome.step.variant) == ("bring free", "discover")
+    return has_released and is_hint and found.fact == "is kept" and not found.ours
+
+
+def _doubts_decline(found: Difference) -> bool:
+    is_unproven = found.outcome.step.action == "decline" and "has dropped its identifier" in found.outcome.circumstances
+    return is_unproven and found.fact == "is kept" and bool(found.ours)
+
+
 DELIBERATE = (
     Deliberate("requests an address that it cannot have on its link", _is_early_refusal),
     Deliberate("an address that another device answers for", _avoids_duplicate),
@@ -85,5 +97,7 @@ DELIBERATE = (
     Deliberate("Less than a quarter of a range is free", _is_scarce),
     Deliberate("returns after its RELEASE and a restart", _has_forgotten),
     Deliberate("stops or starts sending a client identifier", _matches_hardware_address),
+    Deliberate("Such a client declines its address", _doubts_decline),
+    Deliberate("has released its lease asks for another address", _prefers_last_address),
     Deliberate("An unknown client rebinds with option 54", _takes_rebind_for_selection),
 )

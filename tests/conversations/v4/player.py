@@ -40,6 +40,7 @@ class _Player:
         self._remembered: set[tuple[Client, int]] = set()  # likewise, also after the lease has ended
         self._released_earlier: set[Client] = set()  # before the server's latest start or reload
         self._have_wished: set[Client] = set()
+        self._have_identified: set[Client] = set()  # got a lease with a client identifier
         server.user_of = self._user_of
         server.start(self._site, "empty")
 
@@ -87,6 +88,8 @@ class _Player:
             self._leased.add((client, client.network))
             self._remembered.add((client, client.network))
             self._released_earlier.discard(client)
+            if client.identifier != "none":
+                self._have_identified.add(client)
             self._outcome.facts |= _parameters(replies[0].message)
         return client.is_up
 
@@ -143,6 +146,7 @@ class _Player:
             "has a running lease": (client, client.network) in self._leased,
             "is remembered": (client, client.network) in self._remembered,
             "released before a restart": client in self._released_earlier,
+            "has dropped its identifier": client.identifier == "none" and client in self._have_identified,
             "small range": subnet and subnet.hosts and subnet.hosts[1] - subnet.hosts[0] < 4,
         }
         self._outcome.circumstances = {name for name, holds in circumstances.items() if holds}

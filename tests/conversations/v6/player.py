@@ -115,6 +115,10 @@ class _Player:
                 facts[f"{name} keeps"] = _granted(ia) == asked[name]
                 facts[f"{name} lifetimes"] = granted[0].preferred_s, granted[0].valid_s
                 facts[f"{name} timers"] = ia.t1_s, ia.t2_s
+            if asked[name] and any(each is not ia and _granted(each) == asked[name] for each in reply.ias):
+                # Another IA got the named lease first, which depends on the order in which the server uses them.
+                del facts[f"{name} withdraws"]
+                facts.pop(f"{name} keeps", None)
         return facts
 
     def _accept(self, client: Client, reply: Message) -> None:

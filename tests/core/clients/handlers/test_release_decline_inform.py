@@ -7,7 +7,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.dhcp import constants as c
-from support.segment import SERVER, Segment, address, discover, say
+from support.segment import SERVER, Segment, address, discover, mac, say
 
 OTHER = address("192.0.2.7")
 UNPROBED = Policy(conflicts=Conflicts(probe=Probe.NEVER))
@@ -62,6 +62,17 @@ def test_f3_f5_a_declined_address_enters_probation_and_the_client_gets_another()
     assert other != bound
     assert segment.ask(discover(2, o50=bound)).address != bound
     assert segment.logged("address-declined")
+
+
+@pytest.mark.parametrize("user", [None, mac(7)], ids=["unused", "in use"])
+def test_a_decline_without_the_leases_identifier_is_checked_by_a_probe(user: bytes | None) -> None:
+    """A second system on one machine gets the lease of the first, and must be able to leave it in a conflict."""
+    segment = Segment()
+    bound = segment.lease(1, o61=b"\0first system")
+    assert segment.lease(1) == bound
+    segment.answers_for = {bound: user}.get
+    segment.send(say(c.DECLINE, 1, o50=bound, o54=SERVER))
+    assert (segment.lease(1) != bound) is (user is not None)
 
 
 @pytest.mark.parametrize("client", [1, 2])
