@@ -18,7 +18,7 @@ PURE = {
     "ddhcp.primitives": (),
     "ddhcp.dhcp": ("ddhcp.primitives",),
     "ddhcp.dhcp6": ("ddhcp.dhcp",),
-    "ddhcp.dhcp_client": ("ddhcp.dhcp",),
+    "ddhcp.dhcp_client": ("ddhcp.primitives", "ddhcp.dhcp"),
     "ddhcp.swarm": ("ddhcp.primitives",),
     "ddhcp.core": ("ddhcp.primitives", "ddhcp.dhcp", "ddhcp.dhcp6", "ddhcp.swarm"),
 }

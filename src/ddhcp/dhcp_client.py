@@ -12,6 +12,7 @@ from typing import Generic, TypeVar
 
 from .dhcp import Message
 from .dhcp import constants as c
+from .primitives.identifiers import Address
 
 FIRST_RETRY_S = 4.0
 LONGEST_RETRY_S = 64.0
@@ -198,7 +199,7 @@ class LeaseClient(Generic[Source]):
         if kind in (c.DISCOVER, c.REQUEST):
             options |= self.extra_options()
         return Message(
-            xid=self.xid if xid is None else xid, secs=self.waited_s(now), ciaddr=ciaddr, chaddr=self.chaddr,
+            xid=self.xid if xid is None else xid, secs=self.waited_s(now), ciaddr=Address(ciaddr), chaddr=self.chaddr,
             flags=c.FLAG_BROADCAST if self.wants_broadcasts and not ciaddr else 0, options=options,
         )  # fmt: skip
 

@@ -3,9 +3,17 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import cast
+
+from ..primitives.identifiers import Address
 
 Span = tuple[int, int]  # first and last address, both included
+
+
+def addresses_between(first: int, last: int) -> Sequence[Address]:
+    """Return the addresses from ``first`` to ``last``, both included, without a conversion of each."""
+    return cast("Sequence[Address]", range(first, last + 1))
 
 
 def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex, NodeIdentity
+from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
 from .records import (
     StoredBlock,
     StoredClaim,
@@ -46,9 +46,9 @@ class SendUnicast:
     data: bytes
     destination: bytes
     durable: bool
-    binding: int | None
+    binding: Address | None
 
-    def __init__(self, data: bytes, destination: bytes, durable: bool = False, binding: int | None = None) -> None:
+    def __init__(self, data: bytes, destination: bytes, durable: bool = False, binding: Address | None = None) -> None:
         self.data = data
         self.destination = destination
         self.durable = durable
@@ -70,7 +70,7 @@ class SendDhcp:
     port: int
     mac: bytes | None
     durable: bool
-    binding: int | None
+    binding: Address | None
 
     def __init__(
         self,
@@ -81,7 +81,7 @@ class SendDhcp:
         port: int,
         mac: bytes | None,
         durable: bool = False,
-        binding: int | None = None,
+        binding: Address | None = None,
     ) -> None:
         self.link = link
         self.payload = payload
@@ -102,10 +102,10 @@ class SendDhcp6:
     address: int
     port: int
     durable: bool
-    binding: int | None
+    binding: Address | None
 
     def __init__(
-        self, link: str, payload: bytes, address: int, port: int, durable: bool = False, binding: int | None = None
+        self, link: str, payload: bytes, address: int, port: int, durable: bool = False, binding: Address | None = None
     ) -> None:
         self.link = link
         self.payload = payload
@@ -124,11 +124,11 @@ class ProbeAddress:
     """
 
     link: str
-    address: int
+    address: Address
     timeout_s: float
     is_ordinary: bool = False
 
-    def __init__(self, link: str, address: int, timeout_s: float, is_ordinary: bool = False) -> None:
+    def __init__(self, link: str, address: Address, timeout_s: float, is_ordinary: bool = False) -> None:
         self.link = link
         self.address = address
         self.timeout_s = timeout_s
@@ -248,7 +248,7 @@ class SaveLease:
 class ForgetLease:
     """Remove the binding of ``address`` from the lease store."""
 
-    address: int
+    address: Address
 
 
 @dataclass(slots=True, init=False)
@@ -258,10 +258,10 @@ class ProlongLease:
     ``after_claim``: the durable multicast (numbered from 1) that must be sent before the reply; 0 for none.
     """
 
-    address: int
+    address: Address
     after_claim: int
 
-    def __init__(self, address: int, after_claim: int = 0) -> None:
+    def __init__(self, address: Address, after_claim: int = 0) -> None:
         self.address = address
         self.after_claim = after_claim
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import BlockIndex, NodeIdentity
+from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
 from .config import NodeConfig
 from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
@@ -102,15 +102,15 @@ class ClientLink:
     """
 
     name: str
-    address: int
+    address: Address
     prefix_len: int
     mac: bytes
     mtu: int = 1500
-    more: tuple[tuple[int, int], ...] = ()
+    more: tuple[tuple[Address, int], ...] = ()
     surroundings: Surroundings | None = None
 
     @property
-    def addresses(self) -> tuple[tuple[int, int], ...]:
+    def addresses(self) -> tuple[tuple[Address, int], ...]:
         """All IPv4 addresses of the interface with the prefix lengths of their networks."""
         return ((self.address, self.prefix_len), *self.more)
 
@@ -225,7 +225,7 @@ class AddressProbed:
     """The result of a :class:`~ddhcp.core.effects.ProbeAddress`: whether ``address`` is in use, and by which MAC."""
 
     link: str
-    address: int
+    address: Address
     in_use: bool
     mac: bytes = b""
 
@@ -249,14 +249,14 @@ class RemoveOption:
 class EndLease:
     """The operator ends the lease of ``address``, if there is one, as if its client had released it."""
 
-    address: int
+    address: Address
 
 
 @dataclass(slots=True, frozen=True)
 class HoldAddress:
     """The operator excludes ``address`` from allocation, or undoes that. A running lease is not ended."""
 
-    address: int
+    address: Address
     held: bool = True
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ..primitives.identifiers import Address
 from .pool import dotted
 
 
@@ -10,6 +11,6 @@ def mac_text(chaddr: bytes) -> str:
     return chaddr[:6].hex(":").upper()
 
 
-def dotted_or_none(address: int) -> str:
+def dotted_or_none(address: Address) -> str:
     """Format an IPv4 address, or return "-" for 0."""
     return dotted(address) if address else "-"

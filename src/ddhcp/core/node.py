@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from ..dhcp.constants import OPT_LEASE_TIME
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import Memo
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
@@ -402,7 +402,7 @@ class Node:
             and (block.expires_at > now or block.state is BlockState.CLAIMING)
         ]
 
-    def held(self) -> list[int]:
+    def held(self) -> list[Address]:
         """Return the addresses and slots that the operator has excluded from allocation, oldest first."""
         return list(self._components.address_space.held)
 
@@ -432,7 +432,7 @@ class Node:
         """Return every binding of this node's address blocks, whatever its state."""
         return [lease.stored() for index in sorted(self._leases.own_indices) for lease in self._leases.in_block(index)]
 
-    def lease_at(self, address: int) -> StoredLease | None:
+    def lease_at(self, address: Address) -> StoredLease | None:
         """Return the latest binding of an address or slot in any stored block, whatever its state."""
         lease = self._leases.at(address)
         return None if lease is None else lease.stored()

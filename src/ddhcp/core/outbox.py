@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from ..primitives.identifiers import Address
 from .effects import (
     AskRegistry,
     Effect,
@@ -62,10 +63,10 @@ class Outbox:
         self._is_durable = is_durable
         self._rows: list[StoreEffect] = []
         self._waiting: list[Effect] = []
-        self._unsaved: dict[int, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
+        self._unsaved: dict[Address, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
         self._unsent_claims = 0  # multicasts that failed
         self._claims_done = 0  # durable multicasts that were sent or dropped
-        self._after_claim: dict[int, int] = {}  # lease address -> the multicast that its reply waits for
+        self._after_claim: dict[Address, int] = {}  # lease address -> the multicast that its reply waits for
         # Positions in the stream of deferred effects: queued, released, and the last that depends on an unsent claim.
         self._queued = self._released = self._withhold_until = 0
 
@@ -249,7 +250,7 @@ def _depends_on_claims(effect: Effect) -> bool:
     )
 
 
-def _binding_of(row: StoreEffect) -> int | None:
+def _binding_of(row: StoreEffect) -> Address | None:
     """Return the address of a lease row, or None for any other row."""
     if isinstance(row, SaveLease):
         return row.lease.address

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING
 
+from ..primitives.identifiers import Address
 from .address_set import Span
 from .errors import ConfigError
 from .ipv6.prefix import BITS, Prefix, Range6, address_text
@@ -66,7 +67,7 @@ def _prefix_text(prefix: int, prefix_len: int) -> str:
 class Network:
     """An IPv4 prefix; a single address is one of length 32."""
 
-    prefix: int
+    prefix: Address
     prefix_len: int = 32
 
     def __post_init__(self) -> None:
@@ -188,7 +189,7 @@ class Reservation:
     client_ids: tuple[bytes, ...] = ()
     duids: tuple[bytes, ...] = ()
     hostnames: tuple[bytes, ...] = ()
-    address: int | None = None
+    address: Address | None = None
     hostname: bytes = b""
     profile: Profile = field(default_factory=Profile)
     deny: bool = False
@@ -348,7 +349,7 @@ class Subnet:
     network: Network
     name: str = ""
     ranges: tuple[AddressRange, ...] = ()
-    routers: tuple[int, ...] = ()
+    routers: tuple[Address, ...] = ()
     relays: tuple[Network, ...] = ()
     profile: Profile = field(default_factory=Profile)
     only: tuple[str, ...] = ()
@@ -577,7 +578,7 @@ class Policy:
         reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
         return [*(subnet.network.span for subnet in self.subnets), *reserved]
 
-    def reserved_addresses(self) -> list[int]:
+    def reserved_addresses(self) -> list[Address]:
         """Return the reserved IPv4 addresses and slots."""
         found = [host.address for host in self.reservations if host.address is not None]
         return found if self.slots is None else [*found, *self.slots.reserved]
@@ -646,7 +647,7 @@ class Policy:
 
 def network_of(address: int, prefix_len: int) -> Network:
     """Return the network of an interface address."""
-    return Network(address >> (32 - prefix_len) << (32 - prefix_len), prefix_len)
+    return Network(Address(address >> (32 - prefix_len) << (32 - prefix_len)), prefix_len)
 
 
 def _outer_first(network: Network) -> tuple[int, int]:

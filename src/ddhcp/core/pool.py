@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from .address_set import AddressSet, Span, merge_spans
 
 MIN_PREFIX_LEN = 8  # a shorter prefix would be more than a private network can hold
@@ -52,7 +52,7 @@ class Pool:
     ``more``, indices are not contiguous.
     """
 
-    prefix: int
+    prefix: Address
     prefix_len: int
     block_size: int
     more: tuple[Span, ...] = ()
@@ -85,7 +85,7 @@ class Pool:
         object.__setattr__(self, "_home_size", addresses)
         object.__setattr__(self, "_firsts", tuple(first for first, _ in more))
 
-    def __contains__(self, address: int) -> bool:
+    def __contains__(self, address: Address) -> bool:
         if 0 <= address - self.prefix < self._home_size:
             return True
         at = bisect_right(self._firsts, address) - 1
@@ -95,13 +95,13 @@ class Pool:
         """Return a copy of this address pool with more addresses."""
         return Pool(self.prefix, self.prefix_len, self.block_size, (*self.more, *spans))
 
-    def index_of(self, address: int) -> BlockIndex:
+    def index_of(self, address: Address) -> BlockIndex:
         """Return the index of the block that holds ``address``."""
         return BlockIndex(((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift)
 
-    def first_address(self, index: BlockIndex) -> int:
+    def first_address(self, index: BlockIndex) -> Address:
         """Return the first address of block ``index``."""
-        return (self.prefix + (index << self._block_shift)) & 0xFFFFFFFF
+        return Address((self.prefix + (index << self._block_shift)) & 0xFFFFFFFF)
 
     def has_block(self, index: BlockIndex) -> bool:
         """Return whether address block ``index`` is in the pool."""
@@ -115,7 +115,7 @@ class Pool:
         """Return the indices of the blocks that the address ranges touch, ascending."""
         found: list[Span] = []
         for first, last in spans:
-            low, high = self.index_of(first), self.index_of(last)
+            low, high = self.index_of(Address(first)), self.index_of(Address(last))
             found += [(low, high)] if low <= high else [(low, self.index_limit - 1), (0, high)]
         return [range(low, high + 1) for low, high in merge_spans(found)]
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
+from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, BlockIndex, NodeIdentity
 
 
 @dataclass(slots=True, frozen=True)
@@ -47,7 +47,7 @@ class StoredPeer:
     node_id: bytes
     known_until: float
     name: str = ""
-    partner_address: int = 0
+    partner_address: Address = NO_ADDRESS
     is_down: bool = False
     locator: bytes = b""
     capabilities: int = 0
@@ -130,7 +130,7 @@ class StoredLease:
     so after a crash the lease may run until :meth:`latest_end`.
     """
 
-    address: int
+    address: Address
     identity: bytes
     chaddr: bytes
     state: str
@@ -155,7 +155,7 @@ class StoredLease:
 
     def __init__(
         self,
-        address: int,
+        address: Address,
         identity: bytes,
         chaddr: bytes,
         state: str,
@@ -201,7 +201,7 @@ class StoredHost:
     """
 
     mac: bytes
-    address: int | None
+    address: Address | None
     name: bytes
     version: int
     author: bytes
@@ -217,7 +217,7 @@ class StoredPast:
     ``began_at`` is set in the copy of a whole period from a peer.
     """
 
-    address: int
+    address: Address
     mac: bytes
     at: float
     until: float | None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex, NodeIdentity
+from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
 
 _UNKNOWN = NodeIdentity(bytes(16))
 
@@ -60,7 +60,7 @@ class NodeView:
     """
 
     node_id: bytes
-    prefix: int
+    prefix: Address
     prefix_len: int
     block_size: int
     block_count: int

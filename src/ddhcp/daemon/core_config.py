@@ -16,6 +16,7 @@ from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER
+from ..primitives.identifiers import Address
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.families import networks4
 from ..settings.policy import make_policy, pool_problems
@@ -32,7 +33,7 @@ UNNUMBERED = 31  # prefixes of this length or longer have no room for clients
 def make_pool(network: ipaddress.IPv4Network, block_bits: int) -> Pool:
     """Create the pool for ``network`` with blocks of 2^``block_bits`` addresses. Raises :class:`StartError`."""
     try:
-        return Pool(int(network.network_address), network.prefixlen, 1 << block_bits)
+        return Pool(Address(int(network.network_address)), network.prefixlen, 1 << block_bits)
     except PoolError as error:
         raise StartError(f"{error}; change -N or -b (network or block-bits in the file)") from None
 
@@ -87,7 +88,7 @@ def _with_implied_networks(
     """Extend the DHCP policy to networks without a [[subnet]]: ``network``, else those of the client interfaces."""
     if settings[schema.NETWORK_SETTING] is not None:
         return policy
-    prefix = Network(int(home.network_address), home.prefixlen)
+    prefix = Network(Address(int(home.network_address)), home.prefixlen)
     inside = [each.network.prefix in prefix and each.network.last in prefix for each in policy.subnets]
     if clients is None or not settings[schema.CLIENT_INTERFACES]:
         return replace(policy, serves_prefix=all(inside))

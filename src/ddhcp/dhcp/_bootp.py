@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from ..primitives.identifiers import Address
 from . import constants as c
 from ._message import HEADER_SIZE, DecodeError, Message, is_unicast
 
@@ -36,7 +37,7 @@ def parse_bootp(data: bytes) -> Message:
 def build_bootp_reply(
     request: Message,
     *,
-    your_address: int,
+    your_address: Address,
     options: Mapping[int, bytes],
     next_server: int = 0,
     boot_file: bytes = b"",

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import NO_ADDRESS, Address
 from . import constants as c
 from ._domain_names import Fqdn, decode_fqdn, has_controls
 from ._suboptions import suboptions
@@ -61,10 +62,10 @@ class Message:
     xid: int
     secs: int
     flags: int
-    ciaddr: int
-    yiaddr: int
+    ciaddr: Address
+    yiaddr: Address
     siaddr: int
-    giaddr: int
+    giaddr: Address
     chaddr: bytes
     sname: bytes
     file: bytes
@@ -79,10 +80,10 @@ class Message:
         xid: int = 0,
         secs: int = 0,
         flags: int = 0,
-        ciaddr: int = 0,
-        yiaddr: int = 0,
+        ciaddr: Address = NO_ADDRESS,
+        yiaddr: Address = NO_ADDRESS,
         siaddr: int = 0,
-        giaddr: int = 0,
+        giaddr: Address = NO_ADDRESS,
         chaddr: bytes = _NO_CHADDR,
         sname: bytes = _NO_SNAME,
         file: bytes = _NO_FILE,
@@ -199,9 +200,10 @@ class Message:
         return value[0] if len(value) == 1 else 0
 
     @property
-    def requested_address(self) -> int | None:
+    def requested_address(self) -> Address | None:
         """Option 50 (RFC 2132 9.1); 0.0.0.0 names no address and counts as absent."""
-        return self._number(c.OPT_REQUESTED_ADDRESS) or None
+        number = self._number(c.OPT_REQUESTED_ADDRESS)
+        return Address(number) if number else None
 
     @property
     def server_identifier(self) -> int | None:
@@ -244,9 +246,10 @@ class Message:
         return self._number(c.OPT_AUTO_CONFIGURE)
 
     @property
-    def subnet_selection(self) -> int | None:
+    def subnet_selection(self) -> Address | None:
         """Option 118: the subnet to choose an address from (RFC 3011)."""
-        return self._number(c.OPT_SUBNET_SELECTION)
+        number = self._number(c.OPT_SUBNET_SELECTION)
+        return None if number is None else Address(number)
 
     # --- options of any size ----------------------------------------------------------------------
 
@@ -318,12 +321,12 @@ class Message:
         """Option 82's sub-options, as far as they are well-formed."""
         return suboptions(self.options.get(c.OPT_RELAY_AGENT, b""))
 
-    def _relay_address(self, code: int) -> int | None:
+    def _relay_address(self, code: int) -> Address | None:
         value = self.relay_suboptions.get(code, b"")
-        return int.from_bytes(value, "big") if len(value) == 4 else None
+        return Address(int.from_bytes(value, "big")) if len(value) == 4 else None
 
     @property
-    def link_selection(self) -> int | None:
+    def link_selection(self) -> Address | None:
         """Option 82's sub-option 5: the client's subnet (RFC 3527)."""
         return self._relay_address(c.RELAY_LINK_SELECTION)
 

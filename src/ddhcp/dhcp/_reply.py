@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Final
 
+from ..primitives.identifiers import NO_ADDRESS, Address
 from . import constants as c
 from ._message import Message, pack_option, pack_options
 from ._routes import with_default_route
@@ -111,7 +112,7 @@ def build_reply(
     message_type: int,
     *,
     server_identifier: int,
-    your_address: int = 0,
+    your_address: Address = NO_ADDRESS,
     lease_time_s: int | None = None,
     t1_s: int | None = None,
     t2_s: int | None = None,
@@ -152,14 +153,14 @@ def build_reply(
     if message_type == c.NAK:
         if request.giaddr:
             flags |= c.FLAG_BROADCAST
-        ciaddr = your_address = next_server = 0
+        ciaddr = your_address = next_server = NO_ADDRESS
         lease_time_s = None
         boot_file = server_name = b""
         options = {c.OPT_MESSAGE: text} if text else _NO_OPTIONS
         encoded = pack_options(options)
     else:
         # DISCOVER has no ciaddr to copy, even where an ACK answers it.
-        ciaddr = request.ciaddr if message_type == c.ACK else 0
+        ciaddr = request.ciaddr if message_type == c.ACK else NO_ADDRESS
         if lease_time_s is None and request.giaddr:
             flags |= c.FLAG_BROADCAST
         if boot_file or server_name:

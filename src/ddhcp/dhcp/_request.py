@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ..primitives.identifiers import NO_ADDRESS
 from . import constants as c
 from ._message import DecodeError, Message, is_unicast
 
@@ -53,7 +54,7 @@ def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
         raise DecodeError("bad-giaddr")
     if message.ciaddr:
         if kind == c.DISCOVER or (kind == c.REQUEST and message.requested_address is not None):
-            message.ciaddr = 0
+            message.ciaddr = NO_ADDRESS
         elif not is_unicast(message.ciaddr):
             raise DecodeError("bad-ciaddr")
     return message

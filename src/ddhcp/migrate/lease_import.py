@@ -13,7 +13,7 @@ from ..core.pool import FIRST_SLOT
 from ..core.records import StoredBlock, StoredLease
 from ..dhcp import Message, binding_identity
 from ..dhcp import constants as c
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
 from .ipv6.leases import record, stored_slot
@@ -66,7 +66,7 @@ def import_leases(
 
 
 def _admitted(
-    rows: Iterable[StoredLease | None], known: dict[int, StoredLease], result: LeaseCounts
+    rows: Iterable[StoredLease | None], known: dict[Address, StoredLease], result: LeaseCounts
 ) -> Iterator[StoredLease]:
     for row in rows:
         if row is None:
@@ -97,13 +97,13 @@ def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> Stor
 
 
 def _row(lease: Lease, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
-    if int(lease.address) >= FIRST_SLOT or int(lease.address) not in config.pool:
+    if int(lease.address) >= FIRST_SLOT or Address(int(lease.address)) not in config.pool:
         return None
     chaddr = lease.hardware.ljust(_CHADDR_BYTES, b"\0")
     options = {c.OPT_CLIENT_ID: lease.client_id} if lease.client_id else {}
     request = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)
     client = binding_identity(request, ignore_client_id=config.policy.ignore_client_id)
-    return StoredLease(int(lease.address), client, chaddr, state, ends_at, lease.hostname)
+    return StoredLease(Address(int(lease.address)), client, chaddr, state, ends_at, lease.hostname)
 
 
 def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[BlockIndex, float]:

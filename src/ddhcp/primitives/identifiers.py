@@ -7,10 +7,14 @@ from __future__ import annotations
 
 from typing import Final, NewType
 
+# An IPv4 address, or the 32-bit slot that stands for an IPv6 address or prefix (``core/ipv6/slots.py``). Arithmetic
+# yields a plain int, and so the bounds of ranges, masks and 128-bit IPv6 addresses are plain too.
+Address = NewType("Address", int)
 BlockIndex = NewType("BlockIndex", int)  # a block's offset from the home prefix, in blocks
 ScopeNumber = NewType("ScopeNumber", int)  # a subnet, or a class's part of it, in this node's address plan
 # Who a node is, in 16 bytes. Where it is now (its locator), its 8-byte node id and a client's chaddr are plain bytes.
 NodeIdentity = NewType("NodeIdentity", bytes)
 
+NO_ADDRESS: Final = Address(0)  # 0.0.0.0, where a field may hold an address
 HOME_SCOPE: Final = ScopeNumber(0)  # what the subnets leave of the home prefix
 NO_PEER: Final = NodeIdentity(b"")  # where a field may name a peer: this node, or none

@@ -13,6 +13,7 @@ from ..core.errors import ConfigError
 from ..core.ipv6.prefix import Prefix, Range6
 from ..core.pool import Pool
 from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
+from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
 from .families import networks4, networks6
@@ -343,7 +344,7 @@ def _reservation(entry: Entry) -> core.Reservation:
         subnets=_networks(entry.get(dhcp.IN_SUBNETS)),
         subnets6=_prefixes(entry.get(dhcp.IN_SUBNETS)),
         classes=entry.get(dhcp.HOST_CLASSES),
-        address=int(address) if address is not None else None,
+        address=Address(int(address)) if address is not None else None,
         hostname=_bytes(entry.get(dhcp.HOST_HOSTNAME)) or b"",
         profile=_profile(entry),
         deny=entry.get(dhcp.DENIED),
@@ -427,12 +428,12 @@ def _ranges6(spans: Iterable[AddressRange | Range6]) -> tuple[Range6, ...]:
     return tuple(span for span in spans if isinstance(span, Range6))
 
 
-def _addresses(addresses: Iterable[IPv4Address]) -> tuple[int, ...]:
-    return tuple(map(int, addresses))
+def _addresses(addresses: Iterable[IPv4Address]) -> tuple[Address, ...]:
+    return tuple(Address(int(address)) for address in addresses)
 
 
 def _network(network: IPv4Network) -> core.Network:
-    return core.Network(int(network.network_address), network.prefixlen)
+    return core.Network(Address(int(network.network_address)), network.prefixlen)
 
 
 def _networks(networks: Iterable[IPv4Network | IPv6Network]) -> tuple[core.Network, ...]:

@@ -13,7 +13,7 @@ from .options import code_of, is_option
 from .setting import Entries, Problem, Settings
 
 Place = tuple[str | int, ...]
-_GATEWAYS: Mapping[int, Callable[[bytes], list[int]]] = {
+_GATEWAYS: Mapping[int, Callable[[bytes], Sequence[int]]] = {
     OPT_ROUTER: addresses_in, OPT_CLASSLESS_ROUTES: route_gateways, OPT_MS_CLASSLESS_ROUTES: route_gateways,
 }  # fmt: skip
 

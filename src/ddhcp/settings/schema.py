@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from ..core import Pool, PoolError
 from ..core import config as core
+from ..primitives.identifiers import Address
 from ..swarm import MAX_NAME_BYTES, MULTICAST_PORT, UNICAST_PORT
 from . import dhcp, failover, names
 from .addresses import NETWORK, AddressRange
@@ -460,7 +461,7 @@ def _check_pool(settings: Settings) -> list[Problem]:
         return []  # derived at startup
     for culprit, bits in ((NETWORK_SETTING, 0), (BLOCK_BITS, settings[BLOCK_BITS])):
         try:
-            Pool(int(network.network_address), network.prefixlen, 1 << bits)
+            Pool(Address(int(network.network_address)), network.prefixlen, 1 << bits)
         except PoolError as error:
             return [Problem(str(error), culprit.place if settings.is_given(culprit) else NETWORK_SETTING.place)]
     return []

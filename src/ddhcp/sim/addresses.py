@@ -8,6 +8,7 @@ from __future__ import annotations
 from ..core.ipv6.prefix import BITS, Prefix
 from ..core.ipv6.slots import slot_of
 from ..core.pool import dotted
+from ..primitives.identifiers import Address
 
 
 def leasable(address: int, length: int = BITS) -> int:
@@ -42,6 +43,6 @@ def as_text(address: int) -> str:
     return str(as_prefix(address)) if is_ipv6(address) else dotted(address)
 
 
-def table_key(address: int) -> int:
+def table_key(address: int) -> Address:
     """Return the number under which nodes store an address or prefix, and by which they find its block."""
-    return slot_of(address >> 8, address & 255) if is_ipv6(address) else address
+    return slot_of(address >> 8, address & 255) if is_ipv6(address) else Address(address)

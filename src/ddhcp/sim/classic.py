@@ -28,7 +28,7 @@ from dataclasses import dataclass, field
 from ..core.events import SwarmReceived
 from ..dhcp import Message, build_reply
 from ..dhcp import constants as c
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import (
     CLASSIC_CLAIMS_PER_PACKET,
     LEASEACK,
@@ -262,7 +262,7 @@ class ClassicHost(Host):
         return spares
 
     def _reserved_in(self, index: BlockIndex) -> int:
-        return sum(self._pool.index_of(address) == index for address in self._reserved)
+        return sum(self._pool.index_of(Address(address)) == index for address in self._reserved)
 
     def _claim_more(self, spares: int) -> None:
         memory = self._memory
@@ -388,7 +388,7 @@ class ClassicHost(Host):
         if reading is None:
             return
         address = reading[0]
-        block = self._block(pool.index_of(address))
+        block = self._block(pool.index_of(Address(address)))
         command = LEASENAK
         if block.state == OURS:
             command = LEASEACK
@@ -401,7 +401,7 @@ class ClassicHost(Host):
 
     def _cache(self, address: int, chaddr: bytes) -> None:
         """Record a forwarded renewal in the lease table of a peer's block (ddhcpd quirk 5)."""
-        block = self._block(self._pool.index_of(address))
+        block = self._block(self._pool.index_of(Address(address)))
         if block.leases is None:
             block.leases = {}
         until = self._now() + self.setup.lease_s + LEASE_GRACE_S
@@ -451,7 +451,7 @@ class ClassicHost(Host):
         if address not in pool:
             self._answer(request, c.NAK, 0)
             return
-        block = self._block(pool.index_of(address))
+        block = self._block(pool.index_of(Address(address)))
         if block.state == OURS:
             entry = (block.leases or {}).get(address - pool.first_address(block.index))
             if entry is None or entry.chaddr != request.chaddr:
@@ -469,7 +469,7 @@ class ClassicHost(Host):
         """Send one forwarded renewal (RENEWLEASE), without retransmission (ddhcpd quirk 10)."""
         until = self._now() + REQUEST_KEPT_S
         self._memory.pending[request.xid, request.chaddr] = _Pending(request, owner, address, until)
-        field_ = write_address(address, self._order)
+        field_ = write_address(Address(address), self._order)
         data = self._codec.lease_message(RENEWLEASE, field_, request.xid, 0, request.chaddr)
         if self.can_send():
             self.unicast(data, owner)
@@ -478,7 +478,7 @@ class ClassicHost(Host):
         address = request.ciaddr
         if address not in self._pool:
             return
-        block = self._block(self._pool.index_of(address))
+        block = self._block(self._pool.index_of(Address(address)))
         offset = address - self._pool.first_address(block.index)
         entry = (block.leases or {}).get(offset)
         if block.state == OURS and block.leases and entry is not None and entry.chaddr == request.chaddr:
@@ -488,7 +488,7 @@ class ClassicHost(Host):
         """Send a DHCP reply as ddhcpd does. A NAK carries only what the codec requires (11)."""
         lease_s = None if kind == c.NAK else self.setup.lease_s
         payload = build_reply(
-            request, kind, server_identifier=self._pool.prefix + 1, your_address=address, lease_time_s=lease_s,
+            request, kind, server_identifier=self._pool.prefix + 1, your_address=Address(address), lease_time_s=lease_s,
             options={} if kind == c.NAK else {c.OPT_SUBNET_MASK: self._pool.netmask.to_bytes(4, "big")},
         )  # fmt: skip
         self.reply(payload)

@@ -12,6 +12,7 @@ from typing import Protocol
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp_client import ClientState, LeaseClient
+from ..primitives.identifiers import Address
 from .checks.addresses import AddressChecker
 from .client_behaviour import Behaviour, Oddities
 from .engine import Engine, Timer
@@ -209,7 +210,7 @@ class Client(LeaseClient[Answer]):
         if oddities.client_id:
             message.options[c.OPT_CLIENT_ID] = _CLIENT_ID_PREFIXES[oddities.client_id] + self.chaddr[:6]
         if is_request and oddities.fills_ciaddr and self.state is ClientState.REQUESTING:
-            message.ciaddr = self.offered_address
+            message.ciaddr = Address(self.offered_address)
         is_unicast = is_unicast and not (is_request and oddities.renews_by_broadcast)
         for _ in range(1 + oddities.repeats):
             self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)

@@ -13,6 +13,7 @@ from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp6 import constants as c6
 from ..dhcp_client import ClientState
+from ..primitives.identifiers import Address
 from .addresses import as_prefix, as_text, is_delegated, leasable
 from .client import Answer, Client, World
 from .client_behaviour import Behaviour
@@ -68,7 +69,7 @@ class Client6(Client):
         self, kind: int, now: float, *, xid: int | None = None, ciaddr: int = 0, requested: int = 0, server_id: int = 0
     ) -> Message:
         options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
-        return Message(xid=self.xid if xid is None else xid, ciaddr=ciaddr or requested, chaddr=self.chaddr,
+        return Message(xid=self.xid if xid is None else xid, ciaddr=Address(ciaddr or requested), chaddr=self.chaddr,
                        options=options)  # fmt: skip
 
     def send(self, message: Message, *, is_unicast: bool) -> None:

@@ -7,6 +7,7 @@ from ..core.ipv6.binding import ia_chaddr, ia_identity
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp6 import constants as c6
+from ..primitives.identifiers import Address
 from .addresses import leasable
 from .topology import duid_of
 
@@ -23,7 +24,7 @@ def restated(reply: dhcp6.Message, kind: int, address: int = 0, seconds: dict[in
     """Return a DHCPv4 message of type ``kind`` to the same client. ``seconds``: options that hold times."""
     options = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {x: s.to_bytes(4, "big") for x, s in (seconds or {}).items()}
     chaddr = reply.client_id[-6:].ljust(16, b"\0")
-    return Message(xid=reply.xid, yiaddr=address, chaddr=chaddr, options=options)
+    return Message(xid=reply.xid, yiaddr=Address(address), chaddr=chaddr, options=options)
 
 
 def grants(reply: dhcp6.Message, ia: dhcp6.Ia) -> list[Message]:

@@ -15,7 +15,7 @@ from ..core import events as e
 from ..core.errors import InvariantError
 from ..core.views import BlockView
 from ..dhcp6.constants import ALL_SERVERS
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from .disk import Disk
 from .engine import Engine, Timer
 from .machine import Host, Realm, address_of, mac_of
@@ -134,7 +134,7 @@ class DdhcpHost(Host):
         if self.setup.lan is not None:
             return self.setup.lan.client_links(self.number, self.mac)
         # All nodes of a mesh have the same address, so that a client can renew wherever it is.
-        return [e.ClientLink(MESH_LINK, self.setup.pool.prefix + 1, 8, self.mac)]
+        return [e.ClientLink(MESH_LINK, Address(self.setup.pool.prefix + 1), 8, self.mac)]
 
     def thaw(self, seconds: float) -> None:
         # Nothing can protect against a release that does not notice a frozen clock, so its clock keeps running.

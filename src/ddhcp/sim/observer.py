@@ -13,6 +13,7 @@ from ..core.ipv6.prefix import lease_text
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp6.constants import MESSAGE_TYPE_NAMES
+from ..primitives.identifiers import Address
 from ..swarm import (
     HEADER_SIZE,
     INQUIRE,
@@ -186,7 +187,7 @@ class Observer:
         field = data[HEADER_SIZE : HEADER_SIZE + 4]
         pool = self.setup.pool
         for order in ("little", "big"):
-            address = int.from_bytes(field, "little" if order == "little" else "big")
+            address = Address(int.from_bytes(field, "little" if order == "little" else "big"))
             if address in pool:
                 for callback in self.on_lease_ack:
                     callback(number, address, lease_s)

@@ -10,7 +10,7 @@ from ..core import NodeConfig, Pool
 from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
 from ..core.policy import Policy
 from ..core.safeguards import Safeguard
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import Key, KeyRing
 from .addresses import is_ipv6, table_key
 from .client_behaviour import Behaviour
@@ -100,7 +100,7 @@ class Setup:
     @property
     def pool(self) -> Pool:
         """The address pool, from 10.0.0.0 on."""
-        return Pool(0x0A000000, self.pool_prefix_len, 1 << self.block_bits)
+        return Pool(Address(0x0A000000), self.pool_prefix_len, 1 << self.block_bits)
 
     @property
     def segments(self) -> tuple[Segment, ...]:
@@ -115,7 +115,7 @@ class Setup:
     def block_of(self, address: int) -> BlockIndex | None:
         """Return the block of an address or prefix in a mesh; None for an address of another network."""
         pool = self.pool
-        return pool.index_of(table_key(address)) if is_ipv6(address) or address in pool else None
+        return pool.index_of(table_key(address)) if is_ipv6(address) or Address(address) in pool else None
 
     @property
     def longest_lease_s(self) -> int:

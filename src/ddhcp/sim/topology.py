@@ -8,6 +8,7 @@ from functools import partial
 from ..core.events import ClientLink, ClientLink6
 from ..core.ipv6.prefix import Prefix, Range6
 from ..core.policy import AddressRange, ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
+from ..primitives.identifiers import Address
 from .addresses import as_prefix, is_delegated, is_ipv6, leasables
 
 PREFIX_LEN = 24
@@ -130,9 +131,9 @@ class Segment:
         return self.allows(client, address) and (address in self.class_addresses or not has_class_range)
 
     @property
-    def router(self) -> int:
+    def router(self) -> Address:
         """The router's address, which is also the giaddr of a relayed segment."""
-        return self.prefix + 1
+        return Address(self.prefix + 1)
 
     @property
     def interface(self) -> str:
@@ -141,16 +142,16 @@ class Segment:
             return MESH_LINK
         return UPLINK if self.is_relayed else f"lan{self.prefix >> 8 & 255}"
 
-    def server_address(self, number: int) -> int:
+    def server_address(self, number: int) -> Address:
         """Return a simulated server's address on the interface of this network segment."""
         if self.is_remote:
-            return int.from_bytes(routed_address_of(number)[-4:], "big")
-        return (UPLINK_PREFIX if self.is_relayed else self.prefix) + FIRST_SERVER + number
+            return Address(int.from_bytes(routed_address_of(number)[-4:], "big"))
+        return Address((UPLINK_PREFIX if self.is_relayed else self.prefix) + FIRST_SERVER + number)
 
     def subnet(self) -> Subnet:
         """Return the servers' configuration for this network segment."""
         return Subnet(
-            Network(self.prefix, PREFIX_LEN),
+            Network(Address(self.prefix), PREFIX_LEN),
             ranges=(_as_range(self.addresses),),
             routers=(self.router,),
             relays=(Network(self.router),) if self.is_relayed else (),
@@ -186,7 +187,7 @@ def _reservation(number: int, address: int) -> Reservation:
     host = partial(Reservation, (client_chaddr(number)[:6],))
     if is_delegated(address):
         return host(prefix6=as_prefix(address))
-    return host(address6=as_prefix(address).first) if is_ipv6(address) else host(address=address)
+    return host(address6=as_prefix(address).first) if is_ipv6(address) else host(address=Address(address))
 
 
 def policy_of(segments: tuple[Segment, ...]) -> Policy:

@@ -17,6 +17,7 @@ from ..core.ipv6.holder import DUID_AT, MAC_SIZE, around, holds, read_holder
 from ..core.ipv6.prefix import Prefix
 from ..core.ipv6.slots import slot_of
 from ..core.pool import FIRST_SLOT
+from ..primitives.identifiers import Address
 
 MAX_ROWS: Final = 1000  # per query, newest first
 EARLIER_ROWS: Final = 8  # see read_periods
@@ -69,7 +70,7 @@ class HistoryRow:
     that served the device, empty for the one that recorded the row.
     """
 
-    address: int
+    address: Address
     mac: bytes
     began_at: float
     heard_at: float

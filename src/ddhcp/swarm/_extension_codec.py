@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
-from ..primitives.identifiers import NodeIdentity
+from ..primitives.identifiers import Address, NodeIdentity
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import (
@@ -264,7 +264,7 @@ def _read_served(fields: Fields) -> tuple[ServedLink, ...]:
     return served
 
 
-def _read_surrender(flags: int, fixed: tuple[int, int, bytes], fields: Fields) -> Surrender:
+def _read_surrender(flags: int, fixed: tuple[Address, int, bytes], fields: Fields) -> Surrender:
     address, xid, chaddr = fixed
     return Surrender(address, xid, chaddr, checked_identity(one_field(fields, _IDENTITY)), bool(flags & _DECLINED))
 

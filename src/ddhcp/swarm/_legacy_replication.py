@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from . import constants as c
 from ._errors import DecodeError
 from ._fields import (
@@ -44,7 +44,7 @@ class LeaseRecord:
     and ``hostname`` at most 255.
     """
 
-    address: int
+    address: Address
     state: int
     remaining_s: int
     age_s: int

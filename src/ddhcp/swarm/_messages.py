@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
@@ -16,7 +16,7 @@ class Header:
     """
 
     node_id: bytes
-    prefix: int
+    prefix: Address
     prefix_len: int
     block_size: int
     command: int

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from ..primitives.identifiers import Address
 from . import constants as c
 from ._errors import DecodeError
 
@@ -32,7 +33,7 @@ class SubnetEntry:
     address ranges. ``ranges``, ``reservations``: CRC-32 of each.
     """
 
-    prefix: int
+    prefix: Address
     prefix_len: int
     is_served: bool
     is_prefix: bool = False
@@ -60,7 +61,7 @@ class Subnets:
     offset: int = 0
     total: int = 0
     entries: tuple[SubnetEntry, ...] = ()
-    usage: tuple[tuple[int, int], ...] = ()
+    usage: tuple[tuple[Address, int], ...] = ()
 
 
 def pack_subnet(entry: SubnetEntry) -> bytes:

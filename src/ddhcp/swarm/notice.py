@@ -9,7 +9,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import NodeIdentity
+from ..primitives.identifiers import Address, NodeIdentity
 
 # It begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
 NOTICE: Final = b"ddhcp-alive:notice:"
@@ -26,7 +26,7 @@ class Notice:
     """A server's question "do you lease this address too?", or the answer "yes"."""
 
     sender: NodeIdentity  # by which its peers know it
-    address: int  # 0 asks "am I your partner?"
+    address: Address  # 0 asks "am I your partner?"
     block_size: int
     key_hint: bytes  # the start of its signing key's ID; empty without a key
     needs_key: bool  # it drops unauthenticated messages

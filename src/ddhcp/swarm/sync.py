@@ -9,7 +9,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import NO_PEER, NodeIdentity
+from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, NodeIdentity
 from ._errors import DecodeError
 
 MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
@@ -64,7 +64,7 @@ class AddressRecord:
     empty if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
     """
 
-    address: int
+    address: Address
     generation: int
     allocator: NodeIdentity
     state: int
@@ -79,7 +79,7 @@ class AddressRecord:
     hostname: bytes
     relay_info: bytes
 
-    def __init__(self, address: int, generation: int, allocator: NodeIdentity) -> None:
+    def __init__(self, address: Address, generation: int, allocator: NodeIdentity) -> None:
         self.address = address
         self.generation = generation
         self.allocator = allocator
@@ -103,7 +103,7 @@ class BlockSection:
     ID of 0 means none.
     """
 
-    first: int
+    first: Address
     epoch: int
     founder: NodeIdentity
     members: list[Member]
@@ -114,7 +114,9 @@ class BlockSection:
     digest: int
     records: list[AddressRecord]
 
-    def __init__(self, first: int, epoch: int, founder: NodeIdentity, members: list[Member], flags: int = 0) -> None:
+    def __init__(
+        self, first: Address, epoch: int, founder: NodeIdentity, members: list[Member], flags: int = 0
+    ) -> None:
         self.first = first
         self.epoch = epoch
         self.founder = founder
@@ -185,7 +187,7 @@ def read_block_section(value: bytes) -> BlockSection:
 
 
 def _read_record(value: bytes, position: int) -> AddressRecord:
-    record = AddressRecord(0, 0, NO_PEER)
+    record = AddressRecord(NO_ADDRESS, 0, NO_PEER)
     (
         record.address, record.generation, record.allocator, record.state, record.flags, record.remaining_s,
         record.term_s, record.age_s, record.granted_ago_ms, record.fqdn_flags, record.chaddr,

@@ -6,7 +6,7 @@ import logging
 import math
 from typing import Final
 
-from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs
 from ..identity.peer import Peer
 from ..membership.startup_learning import Learning
@@ -39,7 +39,7 @@ class Authority(Component):
         self._claims = claims
         self._announcer = announcer
         self._logged_limit_s = LONGEST_GRANT_S
-        self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
+        self._reserved_at: dict[Address, float] = {}  # addresses that were reserved since the start
 
     # --- blocks -----------------------------------------------------------------------------------
 
@@ -149,7 +149,7 @@ class Authority(Component):
 
     # --- clients without a record -----------------------------------------------------------------
 
-    def believes(self, address: int, evidence: int, now: float) -> bool:
+    def believes(self, address: Address, evidence: int, now: float) -> bool:
         """Return whether to grant an address that a client names, although this node may not allocate it (rule 12)."""
         leases, context, index = self._leases, self._context, self._context.pool.index_of(address)
         state, holder = self.state(index, now), leases.binding(address)
@@ -175,7 +175,7 @@ class Authority(Component):
             return False
         return self._is_partner_believed(allocator, evidence, now)
 
-    def _may_believe(self, address: int, evidence: int) -> bool:
+    def _may_believe(self, address: Address, evidence: int) -> bool:
         context = self._context
         if not self._peers.partners and not context.has_partner:
             return False
@@ -204,7 +204,7 @@ class Authority(Component):
             return None
         return block.owner_address
 
-    def node_for(self, address: int, now: float) -> NodeIdentity | None:
+    def node_for(self, address: Address, now: float) -> NodeIdentity | None:
         """Return the node that decides about an address of the pool: ``SELF``, another one, or None if none can."""
         index = self._context.pool.index_of(address)
         state = self.state(index, now)
@@ -233,13 +233,13 @@ class Authority(Component):
         )
         return is_syncing or now < absence.waits_until
 
-    def _may_bind(self, address: int, state: AuthorityState) -> bool:
+    def _may_bind(self, address: Address, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
         if self._leases.allocator(address) == SELF and (state is states.NORMAL or state.is_held):
             return True
         return self._is_reserved_everywhere(address, self._replica_sets.at(address))
 
-    def is_renewable(self, address: int, now: float) -> bool:
+    def is_renewable(self, address: Address, now: float) -> bool:
         """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
         state = self.state(self._context.pool.index_of(address), now)
         return state is states.UNKNOWN_LEASES and self._leases.is_unbound(address)
@@ -253,7 +253,7 @@ class Authority(Component):
             x: self._reserved_at.get(x, now) for x in after if x not in before or x in self._reserved_at
         }
 
-    def _is_reserved_everywhere(self, address: int, replicas: ReplicaSet | None) -> bool:
+    def _is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""
         plan = self._leases.plan
         if plan.reservation(address) is None or (
@@ -264,13 +264,13 @@ class Authority(Component):
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
         return not plan.is_in_ranges(address) or not any(plan_differs(x) or x.heard_at < known_at for x in peers)
 
-    def open_reserved(self, address: int, now: float) -> None:
+    def open_reserved(self, address: Address, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
         index = self._context.pool.index_of(address)
         if self._is_unserved(index, now) and self._is_reserved_everywhere(address, None):
             self._open(index, [x for x in self._peers.partners.values() if x.address == self.owner_address(index)])
 
-    def open_for_belief(self, address: int, evidence: int, now: float) -> None:
+    def open_for_belief(self, address: Address, evidence: int, now: float) -> None:
         """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed."""
         index = self._context.pool.index_of(address)
         if self._leases.has_block(index) or not self._may_believe(address, evidence):
@@ -313,7 +313,7 @@ class Authority(Component):
             or (context.pool.is_home(index) and self.has_older_nodes(now))
         )
 
-    def limit_s(self, address: int, lease_s: int, now: float) -> int:
+    def limit_s(self, address: Address, lease_s: int, now: float) -> int:
         """Shorten a lease time to what classic (ddhcpd) and older nodes allow, and log that once."""
         pool = self._context.pool
         if lease_s <= LONGEST_GRANT_S or not pool.is_home(pool.index_of(address)) or not self.has_older_nodes(now):
@@ -323,7 +323,7 @@ class Authority(Component):
             self._context.log(logging.WARNING, "lease-time-limited", configured=lease_s, seconds=LONGEST_GRANT_S)
         return LONGEST_GRANT_S
 
-    def may_grant(self, address: int, lease_s: int, now: float) -> bool:
+    def may_grant(self, address: Address, lease_s: int, now: float) -> bool:
         """Return whether this node could grant ``address`` for ``lease_s`` seconds."""
         if self.node_for(address, now) != SELF:
             return False
@@ -333,7 +333,7 @@ class Authority(Component):
             return self._replica_limit_s(index, lease_s, now) >= lease_s
         return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
-    def cover(self, address: int, lease_s: int, now: float) -> int:
+    def cover(self, address: Address, lease_s: int, now: float) -> int:
         """Return for how long a lease of an address in a served block may run, renewing the claim if necessary."""
         index = self._context.pool.index_of(address)
         if self.is_capped_by_resignation(address):
@@ -353,7 +353,7 @@ class Authority(Component):
             return covered_s
         return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
 
-    def is_capped_by_resignation(self, address: int) -> bool:
+    def is_capped_by_resignation(self, address: Address) -> bool:
         """Return whether the binding of ``address`` dates from before a resignation that still binds this node."""
         context = self._context
         if not context.absence.has_resigned or not context.is_strict:

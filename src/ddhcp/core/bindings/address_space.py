@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...primitives.identifiers import Address
 from ..events import HoldAddress
 from ..ownership.ownership import Ownership
 from ..policy import Network
@@ -20,8 +21,8 @@ class AddressSpace(Component):
     def __init__(self, state: State, ownership: Ownership) -> None:
         super().__init__(state)
         self._ownership = ownership
-        self.held: dict[int, None] = {}
-        self._withheld: set[int] = set()
+        self.held: dict[Address, None] = {}
+        self._withheld: set[Address] = set()
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
@@ -33,11 +34,11 @@ class AddressSpace(Component):
         prefix = Network(config.pool.prefix, config.pool.prefix_len)
         return self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix))
 
-    def exclude(self, address: int) -> None:
+    def exclude(self, address: Address) -> None:
         """Exclude the address of a server or router from allocation."""
         self._leases.reserve(address)
 
-    def withhold(self, slots: set[int]) -> None:
+    def withhold(self, slots: set[Address]) -> None:
         """Exclude these slots from allocation, in place of those of the previous call."""
         freed = self._withheld - slots
         for slot in freed:

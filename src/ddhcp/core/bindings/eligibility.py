@@ -9,7 +9,7 @@ import enum
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.states import A_LEASE, A_MEMORY, A_WISH, NOTHING
 from ..compat.capabilities import applies_policy, plan_differs
@@ -78,13 +78,15 @@ class Probes(Protocol):
     def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP, whose answers name the device."""
 
-    def responder(self, address: int, now: float) -> bytes | None:
+    def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe, b"" if none did, or None without a probe."""
 
-    def is_awaited(self, address: int) -> bool:
+    def is_awaited(self, address: Address) -> bool:
         """Return whether a client waits for the probe of ``address``."""
 
-    def probe(self, address: int, scope: ScopeNumber, now: float, then: Callable[[float], None], client: bytes) -> None:
+    def probe(
+        self, address: Address, scope: ScopeNumber, now: float, then: Callable[[float], None], client: bytes
+    ) -> None:
         """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
 
 
@@ -113,11 +115,11 @@ class Applicant:
         """Return whether ``lease``, in any state, is this client's."""
         return lease is not None and belongs(lease, self.key, self.chaddr)
 
-    def names(self, address: int) -> bool:
+    def names(self, address: Address) -> bool:
         """Return whether the client's message asks for ``address``."""
         return False
 
-    def evidence(self, address: int, occasion: Occasion) -> int:
+    def evidence(self, address: Address, occasion: Occasion) -> int:
         """Return how much the client's message suggests that it has been granted ``address``."""
         if occasion is RENEWING or occasion is REBINDING:
             return A_LEASE
@@ -135,7 +137,7 @@ class Eligibility(Component):
         self._granting = granting
         self._probes = probes
 
-    def refusal(self, client: Applicant, address: int, occasion: Occasion, now: float) -> Refusal | None:
+    def refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
         """Return why ``client`` may not have ``address`` now, or None if it may."""
         leases, peer = self._leases, client.peer
         holder = leases.at(address)
@@ -245,7 +247,7 @@ class Eligibility(Component):
         is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
 
-    def _probe_refusal(self, client: Applicant, address: int, occasion: Occasion, now: float) -> Refusal | None:
+    def _probe_refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
         """Return why a probe does not show that a client's own address is unused by other devices, or None."""
         responder = self._probes.responder(address, now)
         if responder is None and occasion is not OFFER and self._probes.can_probe_scope(client.scope):
@@ -256,7 +258,7 @@ class Eligibility(Component):
         is_enabled = self._context.config.policy.conflicts.probe is not Probe.NEVER
         return is_enabled and client.peer is None and self._probes.can_probe_scope(client.scope)
 
-    def misfit(self, client: Applicant, address: int) -> Refusal | None:
+    def misfit(self, client: Applicant, address: Address) -> Refusal | None:
         """Return why this node's configuration does not let ``client`` have ``address``, or None if it does."""
         plan = self._leases.plan
         if plan.scope_at(address) != client.scope:
@@ -266,7 +268,7 @@ class Eligibility(Component):
             return None if reservation is client.reservation else Refusal.RESERVED_FOR_ANOTHER
         return None if plan.is_in_ranges(address) else Refusal.OUTSIDE_RANGES
 
-    def _is_believed(self, client: Applicant, address: int, occasion: Occasion, now: float) -> bool:
+    def _is_believed(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
         """Return whether a client gets the address that it names on its own word (rule 12)."""
         evidence = NOTHING if client.peer is not None else client.evidence(address, occasion)
         if evidence == NOTHING or not self._authority.believes(address, evidence, now):
@@ -275,7 +277,7 @@ class Eligibility(Component):
         responder = self._probes.responder(address, now)
         return evidence > A_WISH or not responder or client.chaddr.startswith(responder)
 
-    def is_left_to_partner(self, client: Applicant, address: int, occasion: Occasion, now: float) -> bool:
+    def is_left_to_partner(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
         """Return whether a running partner may have granted the address under another configuration.
 
         Neither node knows whose configuration is the newer one, so each answers for its own grants.
@@ -295,7 +297,7 @@ class Eligibility(Component):
             for peer in self._peers.partners.values()
         )
 
-    def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: int) -> Applicant:
+    def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
         """Describe the client for which ``peer`` asks about ``address``.
 
         A ddhcp peer has seen the whole message, and has matched it to the subnet and reservation.
@@ -314,7 +316,7 @@ class Eligibility(Component):
         is_listed = any(client.chaddr) or reservation.lists(holder.identity, holder.chaddr)
         return is_listed and self._leases.is_reservation_holder(holder, client.chaddr)
 
-    def _has_other_lease(self, client: Applicant, address: int) -> bool:
+    def _has_other_lease(self, client: Applicant, address: Address) -> bool:
         """Return whether the client leases another address of the scope that it may keep."""
         other = self._leases.in_scope(client.scope, client.key, client.chaddr)
         if other is None or other.state is not LEASED or other.address == address:

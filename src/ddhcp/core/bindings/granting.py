@@ -6,7 +6,7 @@ import math
 from typing import Final
 
 from ...dhcp import Message
-from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
 from ..effects import ProlongLease
 from ..errors import require
@@ -41,7 +41,7 @@ class Granting(Component):
         self._termination = termination
         self._usage = usage
 
-    def offer(self, address: int, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
+    def offer(self, address: Address, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
         """Set aside an offered address for a client until its REQUEST, which may not repeat the host ``name``."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED:
@@ -54,7 +54,7 @@ class Granting(Component):
         if name and name != lease.hostname:
             lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
 
-    def lend(self, address: int, key: bytes, chaddr: bytes, now: float) -> None:
+    def lend(self, address: Address, key: bytes, chaddr: bytes, now: float) -> None:
         """Set aside a free address that another node will offer to a client."""
         self._leases.offer(address, key, chaddr, now + OFFER_LIFETIME_S)
 
@@ -63,7 +63,7 @@ class Granting(Component):
         self._leases.withdraw_offer(lease)
 
     def bind(
-        self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
+        self, address: Address, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
         at: NodeIdentity = SELF, relay_info: bytes = b"",
     ) -> int:  # fmt: skip
         """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
@@ -159,16 +159,16 @@ class Granting(Component):
             lease.describe(b"", relay_info, -1, 0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 
-    def must_wait(self, address: int) -> bool:
+    def must_wait(self, address: Address) -> bool:
         """Return whether the reply about a lease just bound must wait for replication (:meth:`wait`)."""
         lease = self._leases.at(address)
         return lease is not None and lease.is_pending and self._ack_gate.can_wait(address)
 
-    def wait(self, address: int, granted_s: int, reply: Reply, now: float) -> None:
+    def wait(self, address: Address, granted_s: int, reply: Reply, now: float) -> None:
         """Call ``reply`` with the lease time once a replica has stored the lease, or has failed to."""
         self._ack_gate.wait(address, granted_s, reply, now)
 
-    def longest_s(self, address: int, key: bytes, chaddr: bytes, now: float) -> float:
+    def longest_s(self, address: Address, key: bytes, chaddr: bytes, now: float) -> float:
         """Return the limit in seconds on a new client's first lease while few addresses are free, else infinity.
 
         Hardware addresses are as easy to forge as client identifiers.

@@ -7,7 +7,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ..state.component import Component, State
 from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
@@ -36,17 +36,17 @@ class AckGate(Component):
     def __init__(self, state: State, publisher: Publisher) -> None:
         super().__init__(state)
         self._publisher = publisher
-        self._waiting: OrderedDict[int, _Waiting] = OrderedDict()
+        self._waiting: OrderedDict[Address, _Waiting] = OrderedDict()
 
-    def can_wait(self, address: int) -> bool:
+    def can_wait(self, address: Address) -> bool:
         """Return whether a replica of ``address`` is likely to answer in time."""
         is_open = len(self._waiting) < MAX_WAITING and not self._context.stopping and self._context.has_carrier
         return is_open and self._reachable(address) > 0
 
-    def _reachable(self, address: int) -> int:
+    def _reachable(self, address: Address) -> int:
         return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 
-    def wait(self, address: int, lease_s: int, reply: Reply, now: float) -> None:
+    def wait(self, address: Address, lease_s: int, reply: Reply, now: float) -> None:
         """Reply once the pending binding of ``address`` is replicated, or after ``WAIT_S``."""
         earlier = self._waiting.get(address)
         until = now + WAIT_S if earlier is None else earlier.until
@@ -78,7 +78,7 @@ class AckGate(Component):
             self._reply(lease.address, now)
         self._publisher.save(lease.address)  # after the reply, which need not wait for this commit
 
-    def _reply(self, address: int, now: float) -> None:
+    def _reply(self, address: Address, now: float) -> None:
         waiting, lease = self._waiting.pop(address), self._leases.binding(address)
         if lease is None or lease.state is not LEASED or self._leases.generation(address) != waiting.generation:
             return

@@ -6,7 +6,7 @@ import logging
 import math
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ..effects import RunHook, SaveLease
 from ..errors import require
 from ..identity.peer import address_text
@@ -36,12 +36,12 @@ class Publisher(Component):
         self._channels = channels
         self._data_loss = data_loss
 
-    def save(self, address: int) -> None:
+    def save(self, address: Address) -> None:
         """Persist the lease record of an address."""
         self._data_loss.note_written()
         self._context.effects.append(SaveLease(self._leases.row(address)))
 
-    def send(self, address: int, now: float) -> None:
+    def send(self, address: Address, now: float) -> None:
         """Send the lease record of an address to all live replica set members."""
         replicas = self._replica_sets.at(address)
         for peer in replicas.peers:
@@ -53,7 +53,7 @@ class Publisher(Component):
             delay_s = max(MIN_RENEWAL_DELAY_S, min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now)))
             self._channels.send_later(peer, lease.address, delay_s, now)
 
-    def publish(self, address: int, step: int, now: float, allocator: NodeIdentity | None = None) -> None:
+    def publish(self, address: Address, step: int, now: float, allocator: NodeIdentity | None = None) -> None:
         """Store and replicate a new version of an address's record, optionally changing which node may assign it."""
         leases = self._leases
         allocator = leases.allocator(address) if allocator is None else allocator
@@ -76,13 +76,13 @@ class Publisher(Component):
             if lease.expires_at > lease.renewed_at + lease.term_s + 1:
                 self.send(lease.address, now)
 
-    def transfer(self, address: int, node: NodeIdentity, now: float) -> None:
+    def transfer(self, address: Address, node: NodeIdentity, now: float) -> None:
         """Pass one of this node's free addresses to another replica, which may then allocate it."""
         require(self._leases.allocator(address) == SELF, "only its allocator passes an address on")  # rule 1
         require(self._leases.binding(address) is None, "only a free address is passed on")
         self.publish(address, REASSIGN, now, node)
 
-    def take_over(self, address: int, now: float) -> None:
+    def take_over(self, address: Address, now: float) -> None:
         """Take a free address from a replica that is down. It is probed for conflicts before its first use."""
         allocator = self._leases.allocator(address)
         require(not self._replica_sets.at(address).has_live(allocator), "a live member keeps its addresses")  # rule 6

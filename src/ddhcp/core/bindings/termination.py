@@ -9,7 +9,7 @@ import logging
 from collections import OrderedDict
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
 from ..formatting import mac_text
 from ..pool import dotted
@@ -47,7 +47,7 @@ class Termination(Component):
         self._authority = authority
         self._publisher = publisher
         self._agreement = agreement
-        self._logged_conflicts: OrderedDict[int, bytes] = OrderedDict()  # logged conflicts: MAC by address
+        self._logged_conflicts: OrderedDict[Address, bytes] = OrderedDict()  # logged conflicts: MAC by address
         self.configure()
 
     def configure(self) -> None:
@@ -56,7 +56,7 @@ class Termination(Component):
         declines = self._conflicts.declines_per_client
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
 
-    def release(self, address: int, now: float, *, is_relayed: bool = False, how: str = "released") -> None:
+    def release(self, address: Address, now: float, *, is_relayed: bool = False, how: str = "released") -> None:
         """Release the lease of an address. ``is_relayed``: the RELEASE was delayed, and may predate a renewal."""
         lease = self._leases.at(address)
         if lease is not None and lease.state in HELD:
@@ -72,14 +72,14 @@ class Termination(Component):
 
     # --- address conflicts ------------------------------------------------------------------------
 
-    def may_decline(self, address: int, identity: bytes, chaddr: bytes, now: float) -> bool:
+    def may_decline(self, address: Address, identity: bytes, chaddr: bytes, now: float) -> bool:
         """Return whether to accept a DECLINE of ``address``, which is valid only soon after the client got it."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE or not is_held_by(lease, identity, chaddr):
             return False
         return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
 
-    def decline(self, address: int, now: float, *, is_relayed: bool = False) -> None:
+    def decline(self, address: Address, now: float, *, is_relayed: bool = False) -> None:
         """Quarantine an offered or leased ``address`` that its client declined.
 
         Beyond the DECLINE limits it is released instead, and probed before its next offer. ``is_relayed``: as for a
@@ -103,7 +103,7 @@ class Termination(Component):
         self._quarantine(address, lease.identity, lease.chaddr, now, now)
         self._context.log_client(logging.WARNING, "address-declined", client, seconds=self._conflicts.probation_s)
 
-    def quarantine_conflict(self, address: int, responder_mac: bytes, now: float) -> None:
+    def quarantine_conflict(self, address: Address, responder_mac: bytes, now: float) -> None:
         """Quarantine ``address``, which the device with ``responder_mac`` uses without a lease.
 
         The quarantine lasts at least until any lease of the address ends.
@@ -129,14 +129,14 @@ class Termination(Component):
             by=mac_text(responder_mac), seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
-    def _quarantine(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
+    def _quarantine(self, address: Address, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
         """Withhold an address from other clients for the probation period, and at least until ``until``."""
         probation_ends = max(until, now + self._conflicts.probation_s)
         self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
         self._publisher.publish(address, REASSIGN, now)
         self._leases.extend_quarantine(address, until)
 
-    def end_quarantine(self, address: int, responder_mac: bytes, now: float) -> None:
+    def end_quarantine(self, address: Address, responder_mac: bytes, now: float) -> None:
         """End the quarantine of ``address``, because ``responder_mac`` turned out to be an ARP proxy."""
         lease = self._leases.at(address)
         if lease is not None and is_used_by(lease, responder_mac):
@@ -153,11 +153,11 @@ class Termination(Component):
         if self._leases.has_block(index):
             self._leases.taint_block(index)
 
-    def require_probe(self, address: int) -> None:
+    def require_probe(self, address: Address) -> None:
         """Have an address probed before it is offered, even to the client for which it is set aside."""
         self._leases.taint(address)
 
-    def note_unused(self, address: int) -> None:
+    def note_unused(self, address: Address) -> None:
         """Record that a probe found no conflict for an address."""
         self._leases.untaint(address)
 
@@ -165,7 +165,7 @@ class Termination(Component):
         """Record that a lease is still in use, so that it is reclaimed last."""
         self._leases.note_alive(lease)
 
-    def postpone_reclaim(self, address: int, until: float) -> None:
+    def postpone_reclaim(self, address: Address, until: float) -> None:
         """Keep a declined address from being probed and reclaimed before ``until``."""
         self._leases.extend_quarantine(address, until)
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ...dhcp import Message, binding_identity
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from ..bindings.eligibility import Applicant
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
@@ -59,7 +59,7 @@ class Exchange(Applicant):
         self.renewal: CachedRenewal | None = None
         self.live_leases_seen = 0
 
-    def names(self, address: int) -> bool:
+    def names(self, address: Address) -> bool:
         """Return whether the client's message asks for ``address`` (option 50)."""
         return self.request.requested_address == address
 
@@ -75,19 +75,19 @@ class Translation(Message):
         """Note that no address is free."""
         raise NotImplementedError
 
-    def on_offer(self, address: int, lease_s: int, now: float) -> None:
+    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
         """Take the place of a DHCPOFFER."""
         raise NotImplementedError
 
-    def on_ack(self, address: int, lease_s: int, now: float) -> None:
+    def on_ack(self, address: Address, lease_s: int, now: float) -> None:
         """Take the place of a DHCPACK."""
         raise NotImplementedError
 
-    def on_nak(self, address: int, now: float) -> None:
+    def on_nak(self, address: Address, now: float) -> None:
         """Take the place of a DHCPNAK."""
         raise NotImplementedError
 
-    def log_fields(self, address: int) -> dict[str, object]:
+    def log_fields(self, address: Address) -> dict[str, object]:
         """Describe the client, and the slot ``address`` unless that is 0."""
         raise NotImplementedError
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message, ReplyTemplate
+from ...primitives.identifiers import NO_ADDRESS, Address
 from ..effects import Log, RunHook
 from ..state.limits import remember
 from .subnets.client_policy import ClientPolicy
@@ -29,7 +30,7 @@ class CachedRenewal:
     key: bytes
     hostname: bytes
     policy: ClientPolicy | None
-    address: int
+    address: Address
     lease_s: int
     answer: ReplyTemplate | None
     notices: tuple[RunHook, Log] | None
@@ -39,16 +40,16 @@ class CachedRenewal:
         self.key = key
         self.hostname = request.name
         self.policy = None
-        self.address = 0
+        self.address = NO_ADDRESS
         self.lease_s = 0
         self.answer = None
         self.notices = None
 
-    def find_answer(self, policy: ClientPolicy, address: int, lease_s: int) -> ReplyTemplate | None:
+    def find_answer(self, policy: ClientPolicy, address: Address, lease_s: int) -> ReplyTemplate | None:
         """Return the cached ACK template if it matches this policy, address and lease time."""
         return self.answer if policy is self.policy and address == self.address and lease_s == self.lease_s else None
 
-    def learn(self, policy: ClientPolicy, address: int, lease_s: int, payload: bytes) -> None:
+    def learn(self, policy: ClientPolicy, address: Address, lease_s: int, payload: bytes) -> None:
         """Store the ACK ``payload`` as the template for later renewals."""
         self.policy, self.address, self.lease_s = policy, address, lease_s
         self.answer, self.notices = ReplyTemplate(payload), None

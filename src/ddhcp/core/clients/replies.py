@@ -9,6 +9,7 @@ from typing import Final
 
 from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option
 from ...dhcp import constants as c
+from ...primitives.identifiers import NO_ADDRESS, Address
 from ..effects import Log, RunHook, SendDhcp
 from ..formatting import dotted_or_none, mac_text
 from ..policy import INFINITE_LEASE_S, Broadcast
@@ -61,7 +62,7 @@ class ReplySender(Component):
         limits = self._context.config.policy.limits
         self._nak_rate = RateLimiter(limits.nak_per_s, limits.nak_burst, limits.total_nak_per_s, limits.total_nak_burst)
 
-    def offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
+    def offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
         """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
         if isinstance(exchange.request, Translation):
@@ -70,7 +71,7 @@ class ReplySender(Component):
         self._context.tally.offers += 1
         self._lease(exchange, c.OFFER, address, lease_s, now)
 
-    def ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+    def ack(self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
         """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
         self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
         if isinstance(exchange.request, Translation):
@@ -89,10 +90,10 @@ class ReplySender(Component):
     def inform(self, exchange: Exchange) -> None:
         """Send the DHCPACK for a DHCPINFORM, with options but no lease."""
         self._context.tally.acks += 1
-        payload = self._build(exchange, c.ACK, 0, None, 0, 0, is_rapid=False)
-        self._send(exchange, c.ACK, payload, 0)
+        payload = self._build(exchange, c.ACK, NO_ADDRESS, None, 0, 0, is_rapid=False)
+        self._send(exchange, c.ACK, payload, NO_ADDRESS)
 
-    def bootp(self, exchange: Exchange, address: int, now: float) -> None:
+    def bootp(self, exchange: Exchange, address: Address, now: float) -> None:
         """Send a BOOTP client its reserved address; no lease is recorded."""
         policy = exchange.policy
         self._context.count("dhcp.bootp")
@@ -103,7 +104,7 @@ class ReplySender(Component):
         )  # fmt: skip
         self._send(exchange, c.ACK, payload, address)
 
-    def nak(self, exchange: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
+    def nak(self, exchange: Exchange, reason: str, address: Address, now: float, text: bytes = b"") -> None:
         """Send a rate-limited DHCPNAK. ``reason`` is logged, and selects option 56 unless ``text`` is given."""
         if not self._nak_rate.allows(exchange.device, now):
             self.ignore(exchange.request, exchange.link, "nak-rate", now, address)
@@ -124,9 +125,9 @@ class ReplySender(Component):
             text=text or _NAK_TEXTS[reason],
             echo_client_id=self._context.config.policy.echo_client_id, mtu=exchange.policy.link.mtu,
         )  # fmt: skip
-        self._send(exchange, c.NAK, payload, 0)
+        self._send(exchange, c.NAK, payload, NO_ADDRESS)
 
-    def ignore(self, request: Message, link: str, reason: str, now: float, address: int = 0) -> None:
+    def ignore(self, request: Message, link: str, reason: str, now: float, address: Address = NO_ADDRESS) -> None:
         """Drop a client message without a reply; count and log the reason."""
         context = self._context
         context.count(f"dhcp6.drop.{reason}" if isinstance(request, Translation) else f"dhcp.drop.{reason}")
@@ -142,7 +143,7 @@ class ReplySender(Component):
         )  # fmt: skip
 
     def _lease(
-        self, exchange: Exchange, kind: int, address: int, lease_s: int, now: float, *, is_rapid: bool = False
+        self, exchange: Exchange, kind: int, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
     ) -> None:
         t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
         if self._context.config.policy.leasequery_sources and kind == c.ACK:
@@ -156,7 +157,15 @@ class ReplySender(Component):
         self._send(exchange, kind, payload, address, durable=kind == c.ACK)
 
     def _build(
-        self, exchange: Exchange, kind: int, address: int, lease_s: int | None, t1_s: int, t2_s: int, *, is_rapid: bool
+        self,
+        exchange: Exchange,
+        kind: int,
+        address: Address,
+        lease_s: int | None,
+        t1_s: int,
+        t2_s: int,
+        *,
+        is_rapid: bool,
     ) -> bytes:
         request, policy = exchange.request, exchange.policy
         sent = request.options
@@ -182,7 +191,7 @@ class ReplySender(Component):
             exchange.renewal.learn(policy, address, lease_s, payload)
         return payload
 
-    def _send(self, exchange: Exchange, kind: int, payload: bytes, address: int, *, durable: bool = False) -> None:
+    def _send(self, exchange: Exchange, kind: int, payload: bytes, address: Address, *, durable: bool = False) -> None:
         broadcast = exchange.policy.broadcast
         to = delivery(
             exchange.request, kind, address, exchange.source,
@@ -227,7 +236,7 @@ def configured_timers(
     return t1_s, t2_s
 
 
-def _grant_notices(exchange: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
+def _grant_notices(exchange: Exchange, address: Address, lease_s: int) -> tuple[RunHook, Log]:
     """Return the hook call and the log line for a granted lease."""
     mac, text = mac_text(exchange.chaddr), dotted(address)
     fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": exchange.link}
@@ -236,7 +245,7 @@ def _grant_notices(exchange: Exchange, address: int, lease_s: int) -> tuple[RunH
     return RunHook(("lease", text, mac)), Log(logging.INFO, "lease-granted", fields)
 
 
-def log_fields(request: Message, address: int) -> dict[str, object]:
+def log_fields(request: Message, address: Address) -> dict[str, object]:
     """Return the log fields for a client and an address, which may be 0."""
     if isinstance(request, Translation):
         return request.log_fields(address)

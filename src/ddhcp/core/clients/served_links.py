@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from itertools import chain
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..bindings.address_space import AddressSpace
 from ..config import NodeConfig
 from ..events import ClientLink
@@ -38,7 +38,7 @@ class ServedLinks(Component):
         self._allocator = allocator
         self._subnets_here: tuple[ScopeNumber, ...] = ()
 
-    def include_stored(self, addresses: Iterable[int]) -> None:
+    def include_stored(self, addresses: Iterable[Address]) -> None:
         """Add the addresses of stored leases to the pool: their subnet may return with an interface or a reload."""
         pool = self._context.pool
         if outside := [(address, address) for address in addresses if address not in pool]:
@@ -127,7 +127,7 @@ class ServedLinks(Component):
         """Exclude the network, broadcast, server and router addresses from allocation."""
         pool = self._context.pool
         plan = self._leases.plan
-        reserved = {x for x in plan.prefix.span if plan.scope_at(x) == 0 and plan.reservation(x) is None}
+        reserved = {x for x in map(Address, plan.prefix.span) if plan.scope_at(x) == 0 and plan.reservation(x) is None}
         reserved.update(address for link in self._policies.links.values() for address, _ in link.addresses)
         for view in self._policies.networks():
             for code in (c.OPT_BROADCAST, c.OPT_ROUTER):

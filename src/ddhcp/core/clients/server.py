@@ -17,7 +17,7 @@ from typing import Final
 
 from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
 from ..compat.capabilities import plan_differs
 from ..effects import RunHook
@@ -119,7 +119,7 @@ class Server(Component):
 
         Other clients fill in ciaddr before they have an address, so it takes a sign that the address is in use.
         """
-        ciaddr = int.from_bytes(event.data[CIADDR_AT : CIADDR_AT + 4], "big")
+        ciaddr = Address(int.from_bytes(event.data[CIADDR_AT : CIADDR_AT + 4], "big"))
         if not ciaddr or request.requested_address not in (None, ciaddr):
             return
         lease = self._leases.at(ciaddr)
@@ -203,7 +203,7 @@ class Server(Component):
 
     def _on_inform(self, exchange: Exchange, now: float) -> None:
         """Answer a DHCPINFORM with options, without consulting the lease table (RFC 2131 4.3.5)."""
-        address = exchange.request.ciaddr or exchange.source
+        address = exchange.request.ciaddr or Address(exchange.source)
         if not self._admission.admit_inform(exchange, address, now):
             return
         self._replies.inform(exchange)

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...swarm import AddressOrder, read_address, write_address
 from ...swarm.constants import CAN_SUBNETS
 from ..identity.peer import HELLO_ATTEMPTS, Peer
@@ -71,7 +71,7 @@ def classic_refresh_s(timeout_s: int) -> float:
     return timeout_s / CLASSIC_NEWCOMER_FACTOR
 
 
-def encode_address(address: int, peer: Peer | None, pool: Pool, attempt: int) -> bytes:
+def encode_address(address: Address, peer: Peer | None, pool: Pool, attempt: int) -> bytes:
     """Encode the address of a forwarded renewal or release. ddhcpd expects its own host byte order.
 
     While that is unknown, attempts alternate, unless the swapped address is in the pool too and the peer could act on
@@ -81,15 +81,15 @@ def encode_address(address: int, peer: Peer | None, pool: Pool, attempt: int) ->
         return write_address(address, AddressOrder.LITTLE)
     if peer is not None and peer.order is not None:
         return write_address(address, peer.order)
-    is_ambiguous = int.from_bytes(address.to_bytes(4, "little"), "big") in pool
+    is_ambiguous = Address(int.from_bytes(address.to_bytes(4, "little"), "big")) in pool
     return write_address(address, AddressOrder.LITTLE if attempt % 2 or is_ambiguous else AddressOrder.BIG)
 
 
-def decode_address(field: bytes, peer: Peer, pool: Pool) -> int | None:
+def decode_address(field: bytes, peer: Peer, pool: Pool) -> Address | None:
     """Decode the address of a forwarded renewal or release in its sender's byte order; None if outside the pool."""
     reading = read_address(field, pool.prefix, pool.prefix_len, peer.order)
     if reading is None or peer.can(CAN_SUBNETS):  # these peers always send little-endian, for any subnet
-        little = int.from_bytes(field, "little")
+        little = Address(int.from_bytes(field, "little"))
         if little in pool:
             reading = (little, AddressOrder.LITTLE, True)
     if reading is None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import AddressOrder
 from ..address_set import AddressSet
 from ..pool import Pool
@@ -94,7 +94,7 @@ class Peer:
     is_pinned: bool = False
     is_unreachable: bool = False
     has_failed: bool = False
-    partner_address: int = 0
+    partner_address: Address = NO_ADDRESS
     beacon_at: float = -math.inf
     gone_at: float = math.inf
     has_resigned: bool = False
@@ -112,15 +112,15 @@ class Peer:
     compared: tuple[int, int] = (0, 0)  # checksums of the two subnet lists that ``differences`` is about
     confirmed: AddressSet | None = None
 
-    def is_unaware_of(self, address: int) -> bool:
+    def is_unaware_of(self, address: Address) -> bool:
         """Return whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
         return self.confirmed is not None and address not in self.confirmed
 
-    def knows(self, address: int) -> bool:
+    def knows(self, address: Address) -> bool:
         """Return whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
         return self.pool is None or address in self.pool
 
-    def serves(self, address: int) -> bool:
+    def serves(self, address: Address) -> bool:
         """Return whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
         return self.served is not None and address in self.served
 

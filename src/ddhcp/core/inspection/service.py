@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Final
 
+from ...primitives.identifiers import Address
 from ..membership.strangers import StrangerView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
@@ -44,7 +45,7 @@ class Unserved:
 class ContestedAddress:
     """An address with two clients for at most ``left_s``. ``chaddr``: the one that gets a NAK when it renews."""
 
-    address: int
+    address: Address
     chaddr: bytes
     left_s: float
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..ipv6.binding import Binding6, read_binding
 from ..ipv6.holder import around
 from ..ipv6.prefix import Prefix
@@ -113,7 +113,7 @@ class SlotInspection(Component):
         recent = [] if dhcp6 is None else list(dhcp6.associations.recent)
         return [(chaddr, client) for chaddr in recent if (client := self.client(chaddr)) is not None]
 
-    def prefix_at(self, slot: int) -> Prefix | None:
+    def prefix_at(self, slot: Address) -> Prefix | None:
         """Return the address or prefix that a slot stands for, by the configuration or else by its lease."""
         if slot < FIRST_SLOT:
             return None
@@ -124,7 +124,7 @@ class SlotInspection(Component):
         found = read_binding(lease.identity, lease.relay_info) if lease is not None else None
         return around(found.address, found.length) if found is not None and found.address else None
 
-    def find(self, wanted: Prefix) -> tuple[int, Prefix] | None:
+    def find(self, wanted: Prefix) -> tuple[Address, Prefix] | None:
         """Return the slot and the address or prefix that is, or contains, ``wanted``; None if there is none."""
         for length in range(wanted.length, 0, -1):
             candidate = around(wanted.first, length)

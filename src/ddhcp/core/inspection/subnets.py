@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..address_set import Span, merge_spans
 from ..clients.subnets.network_options import addresses_in
 from ..compat.capabilities import plan_differs
@@ -42,8 +42,8 @@ class SubnetView:
     ranges: tuple[Span, ...]
     reservations: int
     lease_time_s: int
-    routers: list[int]
-    dns_servers: list[int]
+    routers: list[Address]
+    dns_servers: list[Address]
     interfaces: list[str]
     relays: tuple[Network, ...]
     servers: list[NodeIdentity]
@@ -117,7 +117,7 @@ class SubnetInspection(Component):
         own_s = subnet.profile.lease_time_s if subnet is not None else None
         return own_s or context.config.policy.everyone.lease_time_s or context.lease_time_s
 
-    def lease_time_at(self, address: int) -> int:
+    def lease_time_at(self, address: Address) -> int:
         """Return the lease time of an address or slot, before classes and reservations apply."""
         return self._lease_time_s(self._leases.plan.scope_at(address) or HOME_SCOPE)
 
@@ -131,7 +131,7 @@ class SubnetInspection(Component):
         plan = self._leases.plan
         return [plan.network_of(number) for number in plan.subnet_scopes()]
 
-    def network_at(self, address: int) -> Network | None:
+    def network_at(self, address: Address) -> Network | None:
         """Return the subnet or client link network that contains an address."""
         plan = self._leases.plan
         scope = plan.network_at(address)
@@ -143,7 +143,7 @@ class SubnetInspection(Component):
         """Return the client interfaces that are in no subnet."""
         return [name for name, scopes in self._policies.subnets.on_links.items() if not scopes]
 
-    def dropped_relays(self, now: float) -> list[tuple[int, str, str]]:
+    def dropped_relays(self, now: float) -> list[tuple[Address, str, str]]:
         """Return address, interface and reason of each recently rejected relay, the latest last."""
         return self._relays.dropped(now)
 

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
 from ..events import ClientLink6
 from ..ipv6.prefix import BITS, Prefix
 from ..policy import Subnet6
@@ -84,7 +84,7 @@ class Subnet6Inspection(Component):
         for number, usage in enumerate(self.usage(now)):
             subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
             spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
-            peers = [x.address for x in self._peers if spans and x.serves(spans[0][0]) and not x.has_left]
+            peers = [x.address for x in self._peers if spans and x.serves(Address(spans[0][0])) and not x.has_left]
             links = [link for name, link in dhcp6.links.links.items() if number in dhcp6.links.subnets_on(name)]
             link = next(iter(links or dhcp6.links.links.values()), _NO_LINK)
             view = Subnet6View(

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator
 
-from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
@@ -147,7 +147,7 @@ class Inspection(Component):
         block = self._table.get(index)
         return self.view_of(block, now) if block is not None else None
 
-    def block_at(self, address: int, now: float) -> BlockView | None:
+    def block_at(self, address: Address, now: float) -> BlockView | None:
         """Return a view of the block that an address or slot is in, or None if that is free or not in the pool."""
         pool = self._context.pool
         return self.block(pool.index_of(address), now) if address in pool else None
@@ -206,12 +206,12 @@ class Inspection(Component):
 
     # --- leases ---------------------------------------------------------------------------------
 
-    def lease(self, address: int) -> StoredLease | None:
+    def lease(self, address: Address) -> StoredLease | None:
         """Return the latest binding of ``address``, if this node owns its block."""
         lease = self._leases.at(address)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
-    def record(self, address: int) -> StoredLease | None:
+    def record(self, address: Address) -> StoredLease | None:
         """Return the latest binding of ``address``, or its replica."""
         lease = self._leases.at(address)
         return lease.stored() if lease is not None else None
@@ -226,15 +226,15 @@ class Inspection(Component):
         lease = self._leases.of(b"", chaddr)
         return lease.hostname if lease is not None else b""
 
-    def _is_own(self, address: int) -> bool:
+    def _is_own(self, address: Address) -> bool:
         return self._leases.is_own(self._context.pool.index_of(address))
 
-    def place(self, address: int) -> NodeIdentity:
+    def place(self, address: Address) -> NodeIdentity:
         """Return the node at which the client of ``address`` last renewed, b"" for this one."""
         lease = self._leases.at(address)
         return lease.place if lease is not None else NO_PEER
 
-    def sighting(self, address: int) -> Sighting:
+    def sighting(self, address: Address) -> Sighting:
         """Return where and when the client of ``address`` was last seen."""
         lease = self._leases.at(address)
         if lease is None:
@@ -245,16 +245,16 @@ class Inspection(Component):
             lease.place, since if since > -math.inf else None, renewed_at if renewed_at > -math.inf else None
         )
 
-    def copied_from(self, address: int) -> NodeIdentity:
+    def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""
         index = self._context.pool.index_of(address)
         return self._authority.owner_address(index) or NO_PEER if index in self._leases.replica_indices else NO_PEER
 
-    def is_for_a_host(self, address: int) -> bool:
+    def is_for_a_host(self, address: Address) -> bool:
         """Return whether ``address`` has a host reservation."""
         return self._leases.plan.reservation(address) is not None
 
-    def is_reserved(self, address: int) -> bool:
+    def is_reserved(self, address: Address) -> bool:
         """Return whether ``address`` is excluded from allocation."""
         return self._leases.is_reserved(address)
 
@@ -295,8 +295,8 @@ class Inspection(Component):
         # Indices wrap around: blocks below the home prefix have the highest.
         for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), last)):
             if low <= high:
-                end = pool.index_of(high) + 1
-                found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_BLOCKS_SCANNED)
+                end = pool.index_of(Address(high)) + 1
+                found, following = in_order(blocks, pool, pool.index_of(Address(low)), end, MAX_BLOCKS_SCANNED)
                 indices += found
                 if following < end:
                     return indices, pool.first_address(BlockIndex(following))

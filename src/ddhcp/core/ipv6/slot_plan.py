@@ -7,6 +7,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from ...primitives.identifiers import Address
 from ..address_set import AddressSet, Span, merge_spans
 from .prefix import BITS, Range6
 from .slots import (
@@ -63,7 +64,7 @@ class Run:
     rank: int
     is_scattered: bool = False
 
-    def address_at(self, slot: int) -> int:
+    def address_at(self, slot: Address) -> int:
         """Return the address, or the first address of the prefix, that a slot stands for."""
         if self.is_scattered:
             return scattered_address(self.base >> 64, self.base % SCATTERED + slot - self.first)
@@ -88,7 +89,7 @@ class SlotPlan:
         self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
         self.pools = [Pool6(NO_SUBNET, 0)]
         self.pools_of: list[list[int]] = [[] for _ in self.subnets]
-        self.reserved: dict[int, Reservation] = {}
+        self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
         self._firsts: list[int] = []
         wanted = self._dynamic_runs(policy)
@@ -112,22 +113,22 @@ class SlotPlan:
         at = bisect_right(self._subnet_firsts, address) - 1
         return self._order[at] if at >= 0 and address in self.subnets[self._order[at]].network else None
 
-    def run_at(self, slot: int) -> Run | None:
+    def run_at(self, slot: Address) -> Run | None:
         """Return the run that contains a slot."""
         at = bisect_right(self._firsts, slot) - 1
         return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
 
-    def pool_at(self, slot: int) -> int:
+    def pool_at(self, slot: Address) -> int:
         """Return the pool of a slot; 0, which serves no client dynamically, if it is in none."""
         run = self.run_at(slot)
         return 0 if run is None else run.pool
 
-    def leased_at(self, slot: int) -> tuple[int, int]:
+    def leased_at(self, slot: Address) -> tuple[int, int]:
         """Return the address and length that a slot stands for; the unspecified address if it is in no pool."""
         run = self.run_at(slot)
         return (0, BITS) if run is None else (run.address_at(slot), run.length)
 
-    def slot_of(self, address: int, length: int) -> int | None:
+    def slot_of(self, address: int, length: int) -> Address | None:
         """Return the slot of an address or prefix, if the policy provides for it."""
         slot = slot_of(address, length)
         run = self.run_at(slot)

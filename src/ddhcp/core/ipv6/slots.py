@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Final
 
 from ...primitives.digests import blake2b
+from ...primitives.identifiers import Address
 from ..pool import FIRST_SLOT
 from .prefix import BITS, Prefix
 
@@ -57,16 +58,16 @@ def scattered_address(network: int, number: int) -> int:
     return network << 64 | SCATTERED_FROM | value
 
 
-def slot_of(address: int, length: int) -> int:
+def slot_of(address: int, length: int) -> Address:
     """Return the slot of an address (``length`` 128) or a prefix."""
     if length == BITS and (address >> 62) & 3 == 1:
         network = address >> 64
         value = address * _INVERSE & _MASK
         number = ((value ^ value >> _HALF) * _INVERSE & _MASK) ^ _key(network)
         if number < SCATTERED:
-            return scattered_page_slot(network, number >> PAGE_BITS) + number % PAGE_SIZE
+            return Address(scattered_page_slot(network, number >> PAGE_BITS) + number % PAGE_SIZE)
     unit = address >> (BITS - length)
-    return page_slot(length, unit >> PAGE_BITS) + unit % PAGE_SIZE
+    return Address(page_slot(length, unit >> PAGE_BITS) + unit % PAGE_SIZE)
 
 
 def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]:
@@ -81,6 +82,6 @@ def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]
     return found
 
 
-def tag_of(network: Prefix) -> int:
+def tag_of(network: Prefix) -> Address:
     """Return a slot number that names a subnet to peers."""
-    return page_slot(_TAG_KIND, network.first)
+    return Address(page_slot(_TAG_KIND, network.first))

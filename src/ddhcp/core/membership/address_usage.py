@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ...swarm import USAGES_PER_MESSAGE, Subnets
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -32,7 +32,7 @@ class AddressUsage(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._plan = self._leases.plan
-        self._reports: dict[NodeIdentity, dict[int, int]] = {}  # by peer, then by an address of the scope
+        self._reports: dict[NodeIdentity, dict[Address, int]] = {}  # by peer, then by an address of the scope
         self._report_size = 0
         self._reported_blocks: dict[NodeIdentity, int] = {}  # by peer: how many blocks its report is about
         self._caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}  # by peer that has lost blocks since, then by scope
@@ -40,7 +40,7 @@ class AddressUsage(Component):
         self._opaque: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
         self._counted_at = self._sent_at = self._full_at = -math.inf
-        self._sent: dict[int, int] = {}
+        self._sent: dict[Address, int] = {}
         self._sent_version = 0
 
     def count(self, scope: ScopeNumber, now: float) -> tuple[int, int, int]:
@@ -119,9 +119,9 @@ class AddressUsage(Component):
                     for scope in self._plan.scopes_in(index):
                         for low, high in self._plan.dynamic_spans(scope):
                             overlap = min(high + 1, first + pool.block_size) - max(low, first)
-                            self._add(self._opaque, low, max(0, overlap))
+                            self._add(self._opaque, Address(low), max(0, overlap))
 
-    def _add(self, counts: dict[ScopeNumber, int], address: int, count: int) -> None:
+    def _add(self, counts: dict[ScopeNumber, int], address: Address, count: int) -> None:
         scope = self._plan.scope_at(address)
         if scope is not None:
             counts[scope] = counts.get(scope, 0) + count

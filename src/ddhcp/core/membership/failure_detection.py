@@ -11,7 +11,7 @@ import math
 from typing import Final
 
 from ...dhcp.constants import SERVER_PORT
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import ServedLink
 from ..compat.capabilities import joins_replica_sets
 from ..effects import SendDhcp, SendDhcp6
@@ -72,7 +72,7 @@ class FailureDetector(Component):
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...], now: float) -> None:
         """Make a peer a failover partner if it serves the same clients."""
         if not joins_replica_sets(peer):
-            self._set_partner(peer, 0)
+            self._set_partner(peer, NO_ADDRESS)
             return
         if peer.address in self._served or len(self._served) < MAX_PARTNERS:
             self._served[peer.address] = served  # for client links that come up later
@@ -99,7 +99,7 @@ class FailureDetector(Component):
         """Reconsider whether a peer is a failover partner, now that its subnet list has arrived."""
         self.on_hello(peer, self._served.get(peer.address, ()), now)
 
-    def _set_partner(self, peer: Peer, address: int) -> None:
+    def _set_partner(self, peer: Peer, address: Address) -> None:
         if peer.partner_address != address:
             self._peers.set_partner(peer, address)
             self.review_routes()
@@ -113,7 +113,7 @@ class FailureDetector(Component):
             for node in self._context.transport.routed()
         )
 
-    def _link_to(self, address: int) -> tuple[str, int] | None:
+    def _link_to(self, address: Address) -> tuple[str, int] | None:
         """Return the client link in whose network ``address`` lies, and this node's address there."""
         for link in self._links.values():
             for own, prefix_len in link.addresses:
@@ -208,7 +208,7 @@ class FailureDetector(Component):
     def forget(self, peer: Peer) -> None:
         """Stop treating a peer as a failover partner."""
         self._served.pop(peer.address, None)
-        self._set_partner(peer, 0)
+        self._set_partner(peer, NO_ADDRESS)
 
     def on_beacon(self, data: bytes, now: float) -> None:
         """Note that a failover partner is alive on a client link."""

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp.constants import BROADCAST_ADDRESS, SERVER_PORT
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_ADDRESS, NO_PEER, Address, NodeIdentity
 from ...swarm import DecodeError, decode, is_sealed, key_id_of
 from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_notice
 from ..effects import SendDhcp
@@ -56,7 +56,7 @@ class StrangerView:
 
     server: str
     cause: str
-    address: int
+    address: Address
     is_ddhcp: bool
 
 
@@ -70,7 +70,7 @@ class _Server:
     selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)
     suspect: bytes = b""  # a client whose selection alone was no proof
     sender: NodeIdentity = NO_PEER  # by which its peers know it, if it has told
-    address: int = 0  # one that both lease
+    address: Address = NO_ADDRESS  # one that both lease
     notice: Notice | None = None  # its latest
     shown_from: float = math.inf
     until: float = -math.inf  # when its signs are out of date
@@ -309,7 +309,7 @@ class Strangers(Component):
         for source, each in self._rejected.items():
             is_lasting = each.since + CHECK_AFTER_S <= each.at and now < each.at + REJECTION_LASTS_S
             if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
-                found.append(StrangerView(address_text(source), each.cause, 0, each.cause != "no-key-there"))
+                found.append(StrangerView(address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there"))
         return found
 
     def _overlaps_ranges(self, first: int, last: int) -> bool:

@@ -8,6 +8,7 @@ from itertools import chain, islice
 from typing import Final
 
 from ...primitives.digests import blake2b
+from ...primitives.identifiers import Address
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
 from ..address_set import AddressSet, Span, merge_spans
 from ..ipv6.slots import tag_of
@@ -93,7 +94,7 @@ def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) 
     for is_served in (True, False):
         runs = [run for run in slots.runs if (plan.ipv4_scopes + run.pool in served) == is_served]
         spans = merge_spans([(run.first & ~mask, run.last | mask) for run in runs])
-        entries += [SubnetEntry(first, 32, is_served, first=first, last=last) for first, last in spans]
+        entries += [SubnetEntry(Address(first), 32, is_served, first=first, last=last) for first, last in spans]
     return entries
 
 

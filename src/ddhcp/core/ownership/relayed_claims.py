@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable
 from itertools import islice
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm import HeardClaim, Redirect
 from ..compat.capabilities import follows_redirects
 from ..identity.peer import Peer
@@ -89,7 +89,7 @@ class RelayedClaims(Component):
         if owner is not None and not owner.has_left and self._must_relay(peer, block, now):
             self.send([block], peer, now)
 
-    def answer_for(self, address: int, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
+    def answer_for(self, address: Address, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
         """Refer a peer to the third node that owns an address, or relay its block claim if it is unreachable."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is not None and block.state is BlockState.CLAIMED and self._orphans.is_silent(block, now):
@@ -97,7 +97,7 @@ class RelayedClaims(Component):
         else:
             self.redirect(address, xid, chaddr, peer)
 
-    def redirect(self, address: int, xid: int, chaddr: bytes, peer: Peer) -> bool:
+    def redirect(self, address: Address, xid: int, chaddr: bytes, peer: Peer) -> bool:
         """Refer a peer to the owner of ``address`` (REDIRECT). Returns False if that is not possible."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is None or block.state is not BlockState.CLAIMED or not follows_redirects(peer):

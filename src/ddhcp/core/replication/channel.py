@@ -6,7 +6,7 @@ import math
 from collections import OrderedDict, deque
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
 
@@ -26,7 +26,7 @@ class Update:
     __slots__ = ("addresses", "answers", "asks", "gone_epoch", "may_leave")
 
     def __init__(self) -> None:
-        self.addresses: dict[int, None] = {}
+        self.addresses: dict[Address, None] = {}
         self.asks = self.may_leave = False
         self.answers = 0
         self.gone_epoch: int | None = None
@@ -43,7 +43,7 @@ class Channel:
     def __init__(self, peer: Peer, base: int, now: float) -> None:
         self.peer = peer
         self.updates: OrderedDict[BlockIndex, Update] = OrderedDict()
-        self.renewed: dict[int, None] = {}
+        self.renewed: dict[Address, None] = {}
         self.renewals_at = math.inf
         self.in_flight: deque[list[BlockSection]] = deque()
         self.base = base

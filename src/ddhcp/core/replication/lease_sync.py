@@ -10,7 +10,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
@@ -103,7 +103,7 @@ class Channels(Component):
             self._schedule(channel, now)
         return channel.update(index)
 
-    def send_later(self, peer: Peer, address: int, within_s: float, now: float) -> None:
+    def send_later(self, peer: Peer, address: Address, within_s: float, now: float) -> None:
         """Schedule the replication of a renewed lease."""
         channel = self.to(peer, now)
         channel.renewed[address] = None

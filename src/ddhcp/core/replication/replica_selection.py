@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import MAX_MEMBERS
 from ..compat.capabilities import joins_replica_sets
 from ..identity.peer import Peer
@@ -141,7 +141,9 @@ class ReplicaSelector(Component):
 
     def _serves(self, peer: Peer, index: BlockIndex) -> bool:
         first = self._context.pool.first_address(index)
-        return any(peer.serves(x) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET))
+        return any(
+            peer.serves(Address(x)) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET)
+        )
 
     def _may_be_restarting(self, peer: Peer, now: float) -> bool:
         return peer.has_left and now < peer.heard_at + REPLACE_AFTER_S and not self._context.stopping

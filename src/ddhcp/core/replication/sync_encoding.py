@@ -6,7 +6,7 @@ import math
 import zlib
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
 from ...swarm.identity import ENVELOPE_OVERHEAD
@@ -106,7 +106,7 @@ class Encoder(Component):
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
 
-    def _record(self, address: int, to: NodeIdentity, now: float) -> AddressRecord:
+    def _record(self, address: Address, to: NodeIdentity, now: float) -> AddressRecord:
         leases = self._leases
         record = AddressRecord(address, leases.generation(address), leases.allocator(address) or self._context.address)
         lease = leases.at(address)

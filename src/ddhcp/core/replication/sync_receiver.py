@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
@@ -216,7 +216,7 @@ class SyncReceiver(Component):
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
 
-    def _renewed_without(self, replicas: ReplicaSet, peer: Peer) -> list[int]:
+    def _renewed_without(self, replicas: ReplicaSet, peer: Peer) -> list[Address]:
         """Return the addresses that were renewed while a rejoining member was down. The digest does not show them."""
         lost_at = replicas.members[peer.address].lost_at
         if lost_at is None:

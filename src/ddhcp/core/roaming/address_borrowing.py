@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
-from ...primitives.identifiers import NodeIdentity, ScopeNumber
+from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, WantedClient
 from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
@@ -79,7 +79,7 @@ class AddressBorrowing(Component):
 
     def locate(self, request: Message, identity: bytes, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
-        near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else 0
+        near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else NO_ADDRESS
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
@@ -107,21 +107,21 @@ class AddressBorrowing(Component):
             else:
                 self.pending.take(key)
 
-    def _is_usable(self, address: int, loan: _Loan) -> bool:
+    def _is_usable(self, address: Address, loan: _Loan) -> bool:
         """Return False for an address that only the lender's configuration allows: it would lend that one for ever."""
         reservation = self._leases.plan.reservation(address)
         if reservation is None:
             return self._leases.plan.is_in_ranges(address)
         return reservation.lists(loan.identity, loan.request.chaddr)
 
-    def lend(self, client: Applicant, now: float, answer: Callable[[int | None], None]) -> None:
+    def lend(self, client: Applicant, now: float, answer: Callable[[Address | None], None]) -> None:
         """Set aside a free address for a peer's client, and pass it or None to ``answer``, if need be after a probe.
 
         A repeated request gets the same address.
         """
         lease = self._leases.in_scope(client.scope, client.key, client.chaddr)
         if lease is not None and lease.state is OFFERED:
-            address: int | None = lease.address
+            address: Address | None = lease.address
         else:
             address = self._leases.pick_free(client.key, client.scope)
         if address is None or self._context.stopping:

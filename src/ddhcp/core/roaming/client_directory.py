@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm import LookupMessage
 from ..compat.capabilities import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
@@ -41,12 +41,12 @@ class ClientDirectory(Component):
         super().__init__(state)
         self._placement = placement
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
-        self._registry: OrderedDict[tuple[ScopeNumber, bytes], int] = OrderedDict()
+        self._registry: OrderedDict[tuple[ScopeNumber, bytes], Address] = OrderedDict()
         self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, NodeIdentity] = OrderedDict()
         # By leased address: the version of the hash ring and of the record when it was registered, and how often.
-        self._sent: OrderedDict[int, tuple[int, int]] = OrderedDict()
+        self._sent: OrderedDict[Address, tuple[int, int]] = OrderedDict()
         self._restarts = 0  # peer restarts seen
         self._started: set[NodeIdentity] = set()  # nodes with an empty directory, for the next pass over the own blocks
         self._refilled: set[NodeIdentity] = set()  # those of the current pass
@@ -78,7 +78,7 @@ class ClientDirectory(Component):
         best = min(registrars, key=lambda address: max(informed_at, joined_at[address]), default=b"")
         return [peer for peer in peers if peer.address == best]
 
-    def address_of(self, scope: ScopeNumber, chaddr: bytes) -> int | None:
+    def address_of(self, scope: ScopeNumber, chaddr: bytes) -> Address | None:
         """Return the client directory's address for a client in a scope, if any."""
         return self._registry.get((scope, chaddr))
 
@@ -100,7 +100,7 @@ class ClientDirectory(Component):
         registered = (((plan.scope_at(at) or HOME_SCOPE, chaddr), at) for (_, chaddr), at in self._registry.items())
         self._registry = OrderedDict(registered)
 
-    def register(self, chaddr: bytes, address: int) -> None:
+    def register(self, chaddr: bytes, address: Address) -> None:
         """Store a client's address in the directory."""
         key = self._leases.plan.scope_at(address) or HOME_SCOPE, chaddr
         remember(self._registry, key, address, MAX_REGISTERED)

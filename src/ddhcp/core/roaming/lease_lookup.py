@@ -13,7 +13,7 @@ from typing import Final
 
 from ...dhcp import Message
 from ...dhcp.constants import DISCOVER
-from ...primitives.identifiers import HOME_SCOPE, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
 from ..authority.authority import Authority
 from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
@@ -56,7 +56,7 @@ class _Query:
     identity: bytes
     scope: ScopeNumber
     queried: tuple[NodeIdentity, ...] = ()
-    address: int | None = None
+    address: Address | None = None
     was_redirected: bool = False
     was_multicast: bool = False
     retried_until: float = -math.inf
@@ -96,7 +96,7 @@ class Lookup(Component):
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def known_addresses(self, request: Message, identity: bytes, scope: ScopeNumber, now: float) -> list[int]:
+    def known_addresses(self, request: Message, identity: bytes, scope: ScopeNumber, now: float) -> list[Address]:
         """Return a client's previous and requested addresses in its scope."""
         lease, wanted = self._leases.in_scope(scope, identity, request.chaddr), request.requested_address
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
@@ -110,12 +110,12 @@ class Lookup(Component):
         known = self.known_addresses(request, identity, scope, now)
         return any(self._query_owner(query, address, now) for address in known) or self._query_registrars(query, now)
 
-    def confirm_address(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
+    def confirm_address(self, request: Message, link: str, identity: bytes, address: Address, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
         query = _Query(request, link, identity, self._leases.plan.scope_at(address) or HOME_SCOPE)
         return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
-    def _query_owner(self, query: _Query, address: int, now: float) -> bool:
+    def _query_owner(self, query: _Query, address: Address, now: float) -> bool:
         owner = self._authority.node_for(address, now)
         peer = self._peers.get(owner) if owner is not None else None
         if (
@@ -177,7 +177,7 @@ class Lookup(Component):
             self._context.send_extension(queried, message)
 
     def _likely_replicas(
-        self, address: int, owner: NodeIdentity, now: float, *, is_first: bool
+        self, address: Address, owner: NodeIdentity, now: float, *, is_first: bool
     ) -> tuple[NodeIdentity, ...]:
         """Return the replicas to ask when the owner of an address does not reply."""
         peer = self._peers.get(owner)
@@ -189,7 +189,7 @@ class Lookup(Component):
 
     # --- replies ----------------------------------------------------------------------------------
 
-    def _resolve(self, query: _Query, address: int | None, *, is_held: bool = True) -> None:
+    def _resolve(self, query: _Query, address: Address | None, *, is_held: bool = True) -> None:
         self.pending.take((query.request.xid, query.request.chaddr))
         self._context.internal_events.append(ClientLocated(query.request, query.link, query.identity, address, is_held))
 
@@ -289,14 +289,14 @@ class Lookup(Component):
             elif not self._redirect(client, scope, peer):
                 self._send_found(peer, client, None, 0.0)
 
-    def _may_keep(self, client: WantedClient, address: int, message: Locate, peer: Peer, now: float) -> bool:
+    def _may_keep(self, client: WantedClient, address: Address, message: Locate, peer: Peer, now: float) -> bool:
         applicant = self._eligibility.at_peer(peer, client.identity, client.chaddr, address)
         return self._eligibility.refusal(applicant, address, LOAN if message.wants_any else LOOKUP, now) is None
 
-    def _is_serving(self, address: int, now: float) -> bool:
+    def _is_serving(self, address: Address, now: float) -> bool:
         return self._authority.node_for(address, now) == SELF
 
-    def _send_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
+    def _send_found(self, peer: Peer, client: WantedClient, address: Address | None, left_s: float) -> None:
         """Answer a peer's lease lookup with the client's address and time left; negative if ``address`` is None."""
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
@@ -311,5 +311,5 @@ class Lookup(Component):
         server = self._directory.served_by(scope, client.chaddr, peer.address)
         if server == peer.address:
             return False
-        self._context.send_extension(peer.address, Redirect(0, client.xid, client.chaddr, server))
+        self._context.send_extension(peer.address, Redirect(NO_ADDRESS, client.xid, client.chaddr, server))
         return True

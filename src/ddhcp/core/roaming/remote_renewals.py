@@ -6,6 +6,7 @@ from functools import partial
 
 from ...dhcp import hardware_identity
 from ...dhcp.constants import HTYPE_ETHERNET
+from ...primitives.identifiers import Address
 from ...swarm import (
     LEASEACK,
     LEASENAK,
@@ -69,7 +70,7 @@ class RemoteRenewals(Component):
         else:
             self._on_release(message, address, now)
 
-    def _on_renew(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
+    def _on_renew(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
         key = hardware_identity(HTYPE_ETHERNET, message.chaddr[:_ETHERNET_ADDRESS_SIZE])
         lease = self._leases.at(address)
@@ -89,7 +90,7 @@ class RemoteRenewals(Component):
         else:
             self._refuse(message, address, refusal.value, peer, now)
 
-    def _pass_on(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
+    def _pass_on(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
         index, node = self._context.pool.index_of(address), self._authority.node_for(address, now)
         if (
             node is not None
@@ -109,7 +110,7 @@ class RemoteRenewals(Component):
         self._context.count("swarm.drop.not-owner")
         self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
 
-    def _renew(self, message: LeaseMessage, address: int, key: bytes, peer: Peer, now: float) -> None:
+    def _renew(self, message: LeaseMessage, address: Address, key: bytes, peer: Peer, now: float) -> None:
         default_s = self._context.lease_time_s
         # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
         limit_s = max(default_s, self._context.longest_term_s) if applies_policy(peer) else default_s
@@ -124,10 +125,10 @@ class RemoteRenewals(Component):
         else:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", "not-promised", address)
 
-    def _acknowledge(self, message: LeaseMessage, address: int, peer: Peer, lease_s: int, now: float) -> None:
+    def _acknowledge(self, message: LeaseMessage, address: Address, peer: Peer, lease_s: int, now: float) -> None:
         self._answer(LEASEACK, message, lease_s if message.lease_time_s else 0, peer, binding=address)
 
-    def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
+    def _on_release(self, message: LeaseMessage, address: Address, now: float) -> None:
         """End a lease whose RELEASE a classic (ddhcpd) node has forwarded."""
         lease = self._leases.at(address)
         if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
@@ -135,12 +136,12 @@ class RemoteRenewals(Component):
             return
         self._termination.release(address, now, is_relayed=True)
 
-    def _refuse(self, message: LeaseMessage, address: int, reason: str, peer: Peer, now: float) -> None:
+    def _refuse(self, message: LeaseMessage, address: Address, reason: str, peer: Peer, now: float) -> None:
         self._decisions.note(message.chaddr, now, "RENEWLEASE", "refused", reason, address)
         self._answer(LEASENAK, message, 0, peer)
 
     def _answer(
-        self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: int | None = None
+        self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: Address | None = None
     ) -> None:
         """Accept or refuse a peer's forwarded renewal; if ``binding`` is given, only after that lease is persisted."""
         data = self._context.codec.lease_message(command, message.address_field, message.xid, lease_s, message.chaddr)

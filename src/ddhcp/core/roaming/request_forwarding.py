@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...swarm import (
     LEASEACK,
     LEASENAK,
@@ -45,7 +45,7 @@ class Forward:
 
     request: Message
     link: str
-    address: int
+    address: Address
     lease_s: int
     owner: NodeIdentity
     redirects: int = 0
@@ -73,7 +73,7 @@ class Forwarding(Component):
     # --- requests ---------------------------------------------------------------------------------
 
     def forward_request(
-        self, request: Message, link: str, address: int, lease_s: int, owner: NodeIdentity, now: float
+        self, request: Message, link: str, address: Address, lease_s: int, owner: NodeIdentity, now: float
     ) -> None:
         """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
@@ -85,7 +85,7 @@ class Forwarding(Component):
         else:
             self.pending.put(key, Forward(request, link, address, lease_s, owner), now)
 
-    def forward_to_replicas(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
+    def forward_to_replicas(self, request: Message, link: str, address: Address, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
             return False
@@ -94,12 +94,12 @@ class Forwarding(Component):
         self.forward_request(request, link, address, lease_s, NO_PEER, now)
         return True
 
-    def forward_release(self, request: Message, address: int, owner: NodeIdentity) -> None:
+    def forward_release(self, request: Message, address: Address, owner: NodeIdentity) -> None:
         """Forward a client's RELEASE to a classic owner, without retries; ddhcpd ignores it."""
         self._send_lease_message(RELEASE, owner, request, address, 0)
 
     def _send_lease_message(
-        self, command: int, to: NodeIdentity, request: Message, address: int, lease_s: int, attempt: int = 1
+        self, command: int, to: NodeIdentity, request: Message, address: Address, lease_s: int, attempt: int = 1
     ) -> None:
         """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
         field = encode_address(address, self._peers.get(to), self._context.pool, attempt)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp.constants import OPT_ROUTER
-from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
-from ..address_set import AddressSet, Span
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
+from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
 from ..ipv6.binding import leased_field
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
@@ -57,7 +57,7 @@ class AddressPlan:
         if self.slots is not None:
             self._reserved.update(self.slots.reserved)
         self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
-        self._excepted: dict[BlockIndex, list[int]] = {}  # the addresses of both, by block
+        self._excepted: dict[BlockIndex, list[Address]] = {}  # the addresses of both, by block
         for address in sorted({*self._reserved, *self._infrastructure}):
             self._excepted.setdefault(pool.index_of(address), []).append(address)
         ranges = self._common_ranges(self.prefix)
@@ -131,7 +131,7 @@ class AddressPlan:
             return []
         for pool, spans in zip(self.slots.pools, self.slots.dynamic, strict=True):
             profile = self.slots.subnets[pool.subnet].profile if pool.length else self._policy.everyone
-            subnet = Subnet(Network(FIRST_SLOT), profile=profile)
+            subnet = Subnet(Network(Address(FIRST_SLOT)), profile=profile)
             self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, (), pool.only, bool(spans)))
             self._dynamic_spans.append(spans)
         return [(run.first, run.last, ScopeNumber(self.ipv4_scopes + run.pool)) for run in self.slots.runs]
@@ -203,7 +203,7 @@ class AddressPlan:
                     sizes[self.scope_at(address) or HOME_SCOPE] -= 1
         return sizes
 
-    def changed_reservations(self, before: AddressPlan) -> set[int] | None:
+    def changed_reservations(self, before: AddressPlan) -> set[Address] | None:
         """Return the addresses that only one of the two address plans reserves; None if they differ in more."""
         if self.scopes != before.scopes or self._segments != before._segments or self.prefix != before.prefix:
             return None
@@ -211,7 +211,7 @@ class AddressPlan:
             return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
-    def scope_at(self, address: int) -> ScopeNumber | None:
+    def scope_at(self, address: Address) -> ScopeNumber | None:
         """Return the scope of an address; None if it is in none."""
         at = bisect_right(self._firsts, address) - 1
         if at < 0:
@@ -238,10 +238,10 @@ class AddressPlan:
         """Return the indices of the blocks with dynamic addresses of a scope."""
         return self.pool.blocks_in(self._dynamic_spans[scope])
 
-    def address_in(self, scope: ScopeNumber) -> int:
+    def address_in(self, scope: ScopeNumber) -> Address:
         """Return an address that identifies a scope to peers, whose scope numbers differ."""
         spans = self._dynamic_spans[scope]
-        return spans[0][0] if spans else self.network_of(scope).prefix
+        return Address(spans[0][0]) if spans else self.network_of(scope).prefix
 
     def is_useful(self, index: BlockIndex, scope: ScopeNumber) -> bool:
         """Return whether block ``index`` overlaps the dynamic ranges of a scope."""
@@ -253,7 +253,7 @@ class AddressPlan:
         """Return the subnet that a scope is in, if any."""
         return self.scopes[scope].subnet
 
-    def network_at(self, address: int) -> ScopeNumber | None:
+    def network_at(self, address: Address) -> ScopeNumber | None:
         """Return the scope of the subnet that an address is in; None if it is in no scope."""
         scope = self.scope_at(address)
         return self.scopes[scope].network if scope is not None else None
@@ -262,21 +262,21 @@ class AddressPlan:
         """Return the scopes of one subnet, class ranges first."""
         return [*self._class_scopes.get(network, ()), network]
 
-    def reservation(self, address: int) -> Reservation | None:
+    def reservation(self, address: Address) -> Reservation | None:
         """Return the reservation of an address, if any."""
         return self._reserved.get(address)
 
-    def reserved_in(self, index: BlockIndex) -> list[int]:
+    def reserved_in(self, index: BlockIndex) -> list[Address]:
         """Return the reserved addresses of block ``index``."""
         return [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
-    def dynamic_addresses(self, index: BlockIndex) -> dict[int, None]:
+    def dynamic_addresses(self, index: BlockIndex) -> dict[Address, None]:
         """Return the dynamically leasable addresses of block ``index``, ascending."""
         first = self.pool.first_address(index)
-        last = first + self.pool.block_size - 1
-        free: dict[int, None] = {}
+        last = Address(first + self.pool.block_size - 1)
+        free: dict[Address, None] = {}
         for low, high in self._dynamic.within(first, last):
-            free.update(dict.fromkeys(range(low, high + 1)))
+            free.update(dict.fromkeys(addresses_between(low, high)))
         for address in self._excepted.get(index, ()):
             free.pop(address, None)
         for address in (first, last):  # a block never crosses a multiple of 256
@@ -284,22 +284,22 @@ class AddressPlan:
                 free.pop(address, None)
         return free
 
-    def is_dynamic(self, address: int) -> bool:
+    def is_dynamic(self, address: Address) -> bool:
         """Return whether ``address`` may be leased to a client without a reservation."""
         if address in self._reserved or address in self._infrastructure or self._is_edge(address):
             return False
         return address in self._dynamic
 
-    def leased_field(self, slot: int) -> bytes:
+    def leased_field(self, slot: Address) -> bytes:
         """Return the part of a lease record that names the address or prefix of a slot; b"" if it is in no pool."""
         run = None if self.slots is None else self.slots.run_at(slot)
         return b"" if run is None else leased_field(run.address_at(slot), run.length)
 
-    def is_in_ranges(self, address: int) -> bool:
+    def is_in_ranges(self, address: Address) -> bool:
         """Return whether ``address`` is in a dynamic range."""
         return address in self._dynamic
 
-    def _is_edge(self, address: int) -> bool:
+    def _is_edge(self, address: Address) -> bool:
         return self._skips_edges and address & _BYTE in (0, _BYTE) and address < FIRST_SLOT
 
 
@@ -307,15 +307,15 @@ def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:
     return AddressSet([(each.first, each.last) for each in ranges])
 
 
-def _relays(policy: Policy) -> Iterator[int]:
+def _relays(policy: Policy) -> Iterator[Address]:
     """Return the relay agents that are configured by their single address."""
     for relays in (policy.relays, *(subnet.relays for subnet in policy.subnets)):
         yield from (relay.prefix for relay in relays if relay.prefix_len == _HOST)
 
 
-def _routers(policy: Policy) -> Iterator[int]:
+def _routers(policy: Policy) -> Iterator[Address]:
     """Return the router addresses (option 3) of all subnets, classes and reservations."""
     for group in (policy.subnets, policy.classes, policy.reservations):
         for each in group:
             value = each.profile.options.get(OPT_ROUTER, b"")
-            yield from (int.from_bytes(value[at : at + 4], "big") for at in range(0, len(value) - 3, 4))
+            yield from (Address(int.from_bytes(value[at : at + 4], "big")) for at in range(0, len(value) - 3, 4))

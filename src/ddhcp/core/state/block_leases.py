@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from collections.abc import Sequence
+
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ..address_set import addresses_between
 from .lease import Lease
 from .subnet_leases import SubnetLeases
 
@@ -23,26 +26,26 @@ class BlockLeases:
         "is_own", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
-    def __init__(self, index: BlockIndex, first: int, size: int, founder: NodeIdentity) -> None:
+    def __init__(self, index: BlockIndex, first: Address, size: int, founder: NodeIdentity) -> None:
         self.index = index
         self.first = first
         self.bindings: list[Lease | None] = [None] * size
         self.generations = [0] * size
         self.allocators = [founder] * size
-        self.free: dict[int, None] = {}
-        self.free_elsewhere: dict[int, NodeIdentity] = {}
+        self.free: dict[Address, None] = {}
+        self.free_elsewhere: dict[Address, NodeIdentity] = {}
         self.subnet: SubnetLeases | None = None
         self.is_own = self.is_open = False
         self.offered = self.leased = self.taken = 0
 
-    def addresses(self) -> range:
+    def addresses(self) -> Sequence[Address]:
         """Return all addresses of the block."""
-        return range(self.first, self.first + len(self.bindings))
+        return addresses_between(self.first, self.first + len(self.bindings) - 1)
 
     def leases(self) -> list[Lease]:
         """Return the latest bindings of the block's addresses, of any state."""
         return [lease for lease in self.bindings if lease is not None]
 
-    def recorded(self) -> list[int]:
+    def recorded(self) -> list[Address]:
         """Return the block's addresses that have a lease record."""
-        return [self.first + offset for offset, generation in enumerate(self.generations) if generation]
+        return [Address(self.first + offset) for offset, generation in enumerate(self.generations) if generation]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...primitives.identifiers import Address
 from .lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, Lease, belongs, canonical_identity, duplicate_identity
 
 MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
@@ -23,9 +24,9 @@ class ClientIndex:
         self._by_identity: dict[bytes, Lease] = {}
         self._by_chaddr: dict[bytes, Lease] = {}
         # The current bindings of identities that have several, the latest last.
-        self._several: dict[bytes, dict[int, Lease]] = {}
+        self._several: dict[bytes, dict[Address, Lease]] = {}
         # The current bindings of MACs that have several, least recently used first.
-        self._shared_macs: dict[bytes, dict[int, Lease]] = {}
+        self._shared_macs: dict[bytes, dict[Address, Lease]] = {}
         self._overused_macs: dict[bytes, None] = {}
 
     # --- queries ----------------------------------------------------------------------------------
@@ -42,7 +43,7 @@ class ClientIndex:
         lease = self._by_chaddr.get(chaddr)
         return lease if lease is not None and belongs(lease, identity, chaddr) else None
 
-    def all_of(self, identity: bytes, chaddr: bytes) -> dict[int, Lease]:
+    def all_of(self, identity: bytes, chaddr: bytes) -> dict[Address, Lease]:
         """Return all bindings with this identity or hardware address, by address."""
         identity = canonical_identity(identity)
         found = dict(self._several.get(identity, ()))
@@ -56,7 +57,7 @@ class ClientIndex:
         """Return all indexed bindings, some of them twice."""
         return [*self._by_identity.values(), *self._by_chaddr.values()]
 
-    def other_binding(self, address: int, identity: bytes) -> Lease | None:
+    def other_binding(self, address: Address, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
         identity = canonical_identity(identity)
         several = self._several.get(identity)

@@ -6,7 +6,7 @@ import math
 import random
 from typing import get_args
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...swarm import (
     INCARNATION_SIZE,
     MAX_CLAIMS_PER_PACKET,
@@ -230,7 +230,7 @@ class Context:
         """Add to a named statistics counter."""
         self.counters[name] = self.counters.get(name, 0) + amount
 
-    def count_for(self, address: int, name: str) -> None:
+    def count_for(self, address: Address, name: str) -> None:
         """Add to a counter of DHCPv4 or, if ``address`` is a slot, of DHCPv6."""
         self.count(f"dhcp.{name}" if address < FIRST_SLOT else f"dhcp6.{name}")
 
@@ -273,7 +273,7 @@ class Context:
                 self._send(self.transport.wrap(sealed, locator, is_multicast=True), locator, durable, None)
 
     def unicast(
-        self, data: bytes, destination: NodeIdentity, kind: str, durable: bool = False, binding: int | None = None
+        self, data: bytes, destination: NodeIdentity, kind: str, durable: bool = False, binding: Address | None = None
     ) -> None:
         """Send a datagram to one peer; ``kind`` names the message in the statistics."""
         if (self.link_up and not self.has_carrier) or self.is_muted:
@@ -289,7 +289,7 @@ class Context:
         if not self.is_muted:
             self._send(self.transport.wrap(data, locator), locator, False, None)
 
-    def _send(self, data: bytes, destination: bytes, durable: bool, binding: int | None) -> None:
+    def _send(self, data: bytes, destination: bytes, durable: bool, binding: Address | None) -> None:
         self.counters["direct.send_pkg"] += 1
         self.counters["direct.send_byte"] += len(data)
         self.effects.append(SendUnicast(data, destination, durable, binding))

@@ -6,6 +6,7 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
+from ...primitives.identifiers import NO_ADDRESS, Address
 from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
@@ -13,7 +14,7 @@ KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all togeth
 MAX_NAME_BYTES: Final = 64
 
 # (at, message, outcome, reason, address, times), as in Decision
-_Entry = tuple[float, str, str, str, int, int]
+_Entry = tuple[float, str, str, str, Address, int]
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
@@ -31,7 +32,7 @@ class Decision:
     message: str
     outcome: str
     reason: str
-    address: int
+    address: Address
     times: int = 1
 
 
@@ -49,7 +50,9 @@ class Decisions:
     def __len__(self) -> int:
         return len(self._latest)
 
-    def note(self, chaddr: bytes, at: float, message: str, outcome: str, reason: str = "", address: int = 0) -> None:
+    def note(
+        self, chaddr: bytes, at: float, message: str, outcome: str, reason: str = "", address: Address = NO_ADDRESS
+    ) -> None:
         """Record the outcome of a client's request.
 
         Repeats are only counted, so that they do not displace its history.
@@ -94,7 +97,7 @@ class Decisions:
         """Return the recorded request outcomes for a client, oldest first."""
         return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
 
-    def about(self, address: int) -> list[tuple[bytes, Decision]]:
+    def about(self, address: Address) -> list[tuple[bytes, Decision]]:
         """Return the latest request outcomes for an address with their clients, oldest first. Scans the whole table."""
         found = [
             (chaddr, Decision(*entry)) for chaddr, kept in self._latest.items() for entry in kept if entry[4] == address

@@ -7,6 +7,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
+from ...primitives.identifiers import Address
 from .lease import TAKEN, Lease
 
 LATER_PERIOD_S: Final = 16  # width of the time buckets
@@ -17,9 +18,9 @@ _heappush: Final = heapq.heappush  # avoids an attribute lookup in compiled code
 class ExpiryQueue:
     """A lazily updated heap of binding expiries. ``at`` returns the latest binding of an address."""
 
-    def __init__(self, at: Callable[[int], Lease | None]) -> None:
+    def __init__(self, at: Callable[[Address], Lease | None]) -> None:
         self._at = at
-        self._ends: list[tuple[float, int]] = []
+        self._ends: list[tuple[float, Address]] = []
         # Bindings wait in time buckets, at a fraction of the memory of a heap entry, until the first of one is due.
         self._later: dict[int, list[Lease]] = {}
         self._earliest: dict[int, float] = {}

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Set
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
@@ -30,17 +30,17 @@ class FreeAddresses:
         self._pool = plan.pool
         self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self._blocks: dict[BlockIndex, BlockLeases] = {}
-        self._blocked: set[int] = set()
-        self._tainted: set[int] = set()
+        self._blocked: set[Address] = set()
+        self._tainted: set[Address] = set()
         self.changed_scopes: dict[ScopeNumber, None] = {}
 
-    def _subnet_of(self, block: BlockLeases, address: int) -> SubnetLeases:
+    def _subnet_of(self, block: BlockLeases, address: Address) -> SubnetLeases:
         return block.subnet if block.subnet is not None else self._subnets[self.plan.scope_at(address) or HOME_SCOPE]
 
-    def _block_at(self, address: int) -> BlockLeases:
+    def _block_at(self, address: Address) -> BlockLeases:
         return self._blocks[self._pool.index_of(address)]
 
-    def _subnet_at(self, address: int) -> SubnetLeases:
+    def _subnet_at(self, address: Address) -> SubnetLeases:
         return self._subnet_of(self._block_at(address), address)
 
     def _assign_subnet(self, block: BlockLeases) -> None:
@@ -62,7 +62,7 @@ class FreeAddresses:
         for address in [*block.free, *block.free_elsewhere]:
             self._unindex_free(block, address)
 
-    def _reindex_free(self, address: int) -> None:
+    def _reindex_free(self, address: Address) -> None:
         """Bring the index of free addresses up to date for one address."""
         block = self._blocks.get(self._pool.index_of(address))
         if block is None:
@@ -73,7 +73,7 @@ class FreeAddresses:
         if is_unbound and address not in self._blocked and self.plan.is_dynamic(address):
             self._index_free(block, address)
 
-    def _index_free(self, block: BlockLeases, address: int) -> None:
+    def _index_free(self, block: BlockLeases, address: Address) -> None:
         allocator, subnet = block.allocators[address - block.first], self._subnet_of(block, address)
         self.changed_scopes[subnet.scope] = None
         if allocator != SELF:
@@ -84,7 +84,7 @@ class FreeAddresses:
         if block.is_open:
             subnet.count_free(block.index, 1)
 
-    def _unindex_free(self, block: BlockLeases, address: int) -> None:
+    def _unindex_free(self, block: BlockLeases, address: Address) -> None:
         subnet = self._subnet_of(block, address)
         if address in block.free:
             del block.free[address]
@@ -104,17 +104,17 @@ class FreeAddresses:
             for address in block.free:
                 self._subnet_of(block, address).count_free(block.index, 1 if is_open else -1)
 
-    def reserve(self, address: int) -> None:
+    def reserve(self, address: Address) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
         self._blocked.add(address)
         self._reindex_free(address)
 
-    def unreserve(self, address: int) -> None:
+    def unreserve(self, address: Address) -> None:
         """Allow allocation of an address again that :meth:`reserve` excluded."""
         self._blocked.discard(address)
         self._reindex_free(address)
 
-    def taint(self, address: int) -> None:
+    def taint(self, address: Address) -> None:
         """Have an address probed before it is offered again."""
         self._tainted.add(address)
 
@@ -122,7 +122,7 @@ class FreeAddresses:
         """Have this node's free addresses in a block probed for conflicts before they are offered."""
         self._tainted.update(self._blocks[index].free)
 
-    def untaint(self, address: int) -> None:
+    def untaint(self, address: Address) -> None:
         """Record that a probe found an address unused."""
         self._tainted.discard(address)
 
@@ -130,7 +130,7 @@ class FreeAddresses:
         """Raise ``InvariantError`` unless exactly the unbound dynamic addresses are indexed, each at its allocator."""
         counts: Counter[tuple[ScopeNumber, NodeIdentity]] = Counter()
         for block in self._blocks.values():
-            free: dict[int, NodeIdentity] = {}
+            free: dict[Address, NodeIdentity] = {}
             for address in self.plan.dynamic_addresses(block.index):
                 lease, allocator = block.bindings[address - block.first], block.allocators[address - block.first]
                 if address not in self._blocked and (lease is None or not is_taken(lease.state)):
@@ -145,15 +145,15 @@ class FreeAddresses:
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def is_tainted(self, address: int) -> bool:
+    def is_tainted(self, address: Address) -> bool:
         """Return whether an address may be in use without a lease."""
         return address in self._tainted
 
-    def is_reserved(self, address: int) -> bool:
+    def is_reserved(self, address: Address) -> bool:
         """Return whether an address is excluded from allocation, like a router's."""
         return address in self._blocked
 
-    def blocked(self) -> Set[int]:
+    def blocked(self) -> Set[Address]:
         """Return the addresses excluded from allocation, such as those of routers."""
         return self._blocked
 
@@ -161,7 +161,7 @@ class FreeAddresses:
         """Return whether this node allocates in a stored address block."""
         return self._blocks[index].is_open
 
-    def is_free(self, address: int) -> bool:
+    def is_free(self, address: Address) -> bool:
         """Return whether this node may give an address to any client now."""
         block = self._blocks.get(self._pool.index_of(address))
         return block is not None and block.is_open and address in block.free
@@ -191,12 +191,12 @@ class FreeAddresses:
         """Return the blocks in which this node can allocate addresses of a scope, in the order of use."""
         return list(self._subnets[scope].with_free)
 
-    def free_in_block(self, index: BlockIndex, scope: ScopeNumber) -> Collection[int]:
+    def free_in_block(self, index: BlockIndex, scope: ScopeNumber) -> Collection[Address]:
         """Return this node's free addresses of a scope in one block, in the order of use."""
         block = self._blocks[index]
         return block.free if block.subnet is not None else [x for x in block.free if self.plan.scope_at(x) == scope]
 
-    def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> int | None:
+    def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> Address | None:
         """Choose a free address from the first block that has one.
 
         A hash of the client's identity selects it if it was never used, so that a server without its store is likely
@@ -205,15 +205,15 @@ class FreeAddresses:
         for index in self._subnets[scope].with_free:
             block, free = self._blocks[index], self.free_in_block(index, scope)
             offset = _crc32(identity) % self._pool.block_size
-            wanted = block.first + offset
+            wanted = Address(block.first + offset)
             if wanted in free and block.bindings[offset] is None and wanted not in self._tainted:
                 return wanted
             return next(iter(free))
         return None
 
-    def some_free(self, scope: ScopeNumber, count: int, known: set[int]) -> list[int]:
+    def some_free(self, scope: ScopeNumber, count: int, known: set[Address]) -> list[Address]:
         """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
-        found: list[int] = []
+        found: list[Address] = []
         for index in self._subnets[scope].with_free:
             free = self.free_in_block(index, scope)
             if known.issuperset(free):  # as are most blocks in a burst
@@ -225,7 +225,7 @@ class FreeAddresses:
                     found.append(address)
         return found
 
-    def allocator(self, address: int) -> NodeIdentity:
+    def allocator(self, address: Address) -> NodeIdentity:
         """Return the node that may allocate an address of a stored block while it is free."""
         block = self._block_at(address)
         return block.allocators[address - block.first]
@@ -234,11 +234,11 @@ class FreeAddresses:
         """Return the nodes that may assign a block's addresses, each once."""
         return list(dict.fromkeys(self._blocks[index].allocators))
 
-    def unbound_at(self, index: BlockIndex, node: NodeIdentity) -> list[int]:
+    def unbound_at(self, index: BlockIndex, node: NodeIdentity) -> list[Address]:
         """Return the unbound addresses of a block that ``node`` may assign, including excluded and reserved ones."""
         block = self._blocks[index]
         return [
-            block.first + offset
+            Address(block.first + offset)
             for offset, lease in enumerate(block.bindings)
             if block.allocators[offset] == node and (lease is None or not is_taken(lease.state))
         ]

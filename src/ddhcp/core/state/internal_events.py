@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ...dhcp import Message
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import BlockSection
 from ..identity.peer import Peer
 
@@ -59,7 +59,7 @@ class RenewalAnswered:
 
     request: Message
     link: str
-    address: int
+    address: Address
     lease_s: int | None
 
 
@@ -73,7 +73,7 @@ class ClientLocated:
     request: Message
     link: str
     identity: bytes
-    address: int | None
+    address: Address | None
     is_held: bool
 
 
@@ -86,7 +86,7 @@ class OtherServerChosen:
 
     server: int
     chaddr: bytes
-    address: int
+    address: Address
     link: str
     source: int
 

@@ -6,7 +6,7 @@ import enum
 import math
 from typing import Final
 
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ..ipv6.binding import IA_IDENTITY
 from ..records import StoredLease
 
@@ -68,7 +68,7 @@ class Lease:
         "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
     )  # fmt: skip
 
-    def __init__(self, address: int, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
+    def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
         self.address = address
         self.identity = identity
         self.chaddr = chaddr

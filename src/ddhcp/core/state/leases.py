@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
 from ..ipv6.binding import read_binding
 from ..pool import FIRST_SLOT
@@ -52,7 +52,7 @@ class LeaseTable(FreeAddresses):
         self.usage_version = 0  # changes whenever own_in_scope() may have
         # MACs of established clients whose address was reassigned.
         self._former: OrderedDict[bytes, None] = OrderedDict()
-        self._displaced: dict[int, Lease] = {}  # by offered address: its last client
+        self._displaced: dict[Address, Lease] = {}  # by offered address: its last client
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
         self.own_indices: set[BlockIndex] = set()
@@ -116,7 +116,7 @@ class LeaseTable(FreeAddresses):
         if not self._is_restoring:
             self._index_block(block)
 
-    def drop_block(self, index: BlockIndex) -> list[int]:
+    def drop_block(self, index: BlockIndex) -> list[Address]:
         """Forget an address block. Returns the addresses that had a record."""
         block = self._blocks[index]
         for lease in block.leases():
@@ -155,7 +155,7 @@ class LeaseTable(FreeAddresses):
         block = self._blocks.get(index)
         return block.leases() if block is not None else []
 
-    def recorded(self, index: BlockIndex) -> list[int]:
+    def recorded(self, index: BlockIndex) -> list[Address]:
         """Return the addresses of a stored block that have a lease record."""
         return self._blocks[index].recorded()
 
@@ -195,22 +195,22 @@ class LeaseTable(FreeAddresses):
 
     # --- lookup ---------------------------------------------------------------------------------
 
-    def at(self, address: int) -> Lease | None:
+    def at(self, address: Address) -> Lease | None:
         """Return the latest binding of an address, of any state."""
         block = self._blocks.get(self._pool.index_of(address))
         return None if block is None else block.bindings[address - block.first]
 
-    def binding(self, address: int) -> Lease | None:
+    def binding(self, address: Address) -> Lease | None:
         """Return the binding of an address if it is leased, ended but not yet freed, or declined; never an offer."""
         lease = self.at(address)
         return lease if lease is not None and lease.state is not OFFERED and is_taken(lease.state) else None
 
-    def generation(self, address: int) -> int:
+    def generation(self, address: Address) -> int:
         """Return the lease record version of an address in a stored block, 0 if it has no record."""
         block = self._block_at(address)
         return block.generations[address - block.first]
 
-    def row(self, address: int) -> StoredLease:
+    def row(self, address: Address) -> StoredLease:
         """Return the lease record of an address as the store keeps it."""
         block = self._block_at(address)
         offset = address - block.first
@@ -219,7 +219,7 @@ class LeaseTable(FreeAddresses):
             return StoredLease(address, b"\0", bytes(16), FREE_ROW, 0.0, generation=generation, allocator=allocator)
         return lease.stored(generation, allocator)
 
-    def _put(self, address: int, lease: Lease | None) -> None:
+    def _put(self, address: Address, lease: Lease | None) -> None:
         block = self._block_at(address)
         self._size += (lease is not None) - (block.bindings[address - block.first] is not None)
         block.bindings[address - block.first] = lease
@@ -247,7 +247,7 @@ class LeaseTable(FreeAddresses):
         """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
         return self._subnets[scope].clients.of(identity, chaddr)
 
-    def other_binding(self, address: int, identity: bytes) -> Lease | None:
+    def other_binding(self, address: Address, identity: bytes) -> Lease | None:
         """Return a client's other binding in the scope of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.other_binding(address, identity)
 
@@ -267,7 +267,7 @@ class LeaseTable(FreeAddresses):
             )
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
-    def is_unbound(self, address: int) -> bool:
+    def is_unbound(self, address: Address) -> bool:
         """Return whether ``address`` is free at this node or reserved and unused, even in a block that is not open."""
         block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None
         if block is None:
@@ -277,7 +277,7 @@ class LeaseTable(FreeAddresses):
         return address in block.free or is_reserved
 
     def is_available_to(
-        self, address: int, identity: bytes, chaddr: bytes, *, is_matched_by_peer: bool = False
+        self, address: Address, identity: bytes, chaddr: bytes, *, is_matched_by_peer: bool = False
     ) -> bool:
         """Return whether ``address`` is free, or reserved for this client and not bound to another host.
 
@@ -324,7 +324,7 @@ class LeaseTable(FreeAddresses):
         address = self._subnets[scope].oldest_quarantined(now)
         return self.at(address) if address is not None else None
 
-    def extend_quarantine(self, address: int, until: float) -> None:
+    def extend_quarantine(self, address: Address, until: float) -> None:
         """Move a DECLINED address to the end of the quarantine queue, not to be probed before ``until``."""
         self._subnet_at(address).quarantine(address, until)
 
@@ -332,7 +332,7 @@ class LeaseTable(FreeAddresses):
 
     def bind(
         self,
-        address: int,
+        address: Address,
         identity: bytes,
         chaddr: bytes,
         state: LeaseState,
@@ -370,7 +370,9 @@ class LeaseTable(FreeAddresses):
         self._expiries.add(lease)
         return lease
 
-    def offer(self, address: int, identity: bytes, chaddr: bytes, expires_at: float, hostname: bytes = b"") -> Lease:
+    def offer(
+        self, address: Address, identity: bytes, chaddr: bytes, expires_at: float, hostname: bytes = b""
+    ) -> Lease:
         """Set a free address aside for a client. Its last client is remembered until the offer is accepted."""
         former = self.at(address)
         require(former is None or former.state not in HELD, "an address that a client holds is not offered")
@@ -392,11 +394,11 @@ class LeaseTable(FreeAddresses):
             former.scheduled_at = 0.0
             self.remember(former)
 
-    def last_client(self, address: int) -> Lease | None:
+    def last_client(self, address: Address) -> Lease | None:
         """Return the ended binding that an address had before it was offered, if any."""
         return self._displaced.get(address)
 
-    def set_version(self, address: int, generation: int, allocator: NodeIdentity) -> None:
+    def set_version(self, address: Address, generation: int, allocator: NodeIdentity) -> None:
         """Set the version of an address's lease record, and the node that may assign the address."""
         block = self._block_at(address)
         offset = address - block.first
@@ -555,7 +557,7 @@ class LeaseTable(FreeAddresses):
             self._tally(block, self._subnet_of(block, lease.address), lease.address, lease.state, change)
 
     def _tally(
-        self, block: BlockLeases, subnet: SubnetLeases, address: int, state: LeaseState | None, change: int
+        self, block: BlockLeases, subnet: SubnetLeases, address: Address, state: LeaseState | None, change: int
     ) -> None:
         if not is_taken(state):
             return

@@ -6,6 +6,7 @@ import math
 from collections import OrderedDict, deque
 from typing import Final
 
+from ...primitives.identifiers import NO_ADDRESS, Address
 from .limits import remember
 
 MAX_CLIENTS: Final = 4096  # per table; the least recently seen client is evicted first
@@ -34,7 +35,7 @@ class Attempts:
         self.reason = ""  # of the latest failure
         self.address = 0  # requested in vain since the latest offer
 
-    def on_offer(self, address: int) -> None:
+    def on_offer(self, address: Address) -> None:
         """Note an offer. It is the client's turn now, unless its request for the previous offer failed."""
         if not self.offered or self.address != self.offered:
             self.silences = 0
@@ -42,7 +43,7 @@ class Attempts:
                 self.refusals, self.reason = 0, ""
         self.offered, self.address = address, 0
 
-    def on_silence(self, reason: str, address: int, now: float, *, is_pending: bool) -> None:
+    def on_silence(self, reason: str, address: Address, now: float, *, is_pending: bool) -> None:
         """Note a message without a reply. ``is_pending``: one may follow, so the reason tells little."""
         if not self.silences and not self.refusals:
             self.since = now
@@ -51,7 +52,7 @@ class Attempts:
         if not is_pending or not self.reason:
             self.reason, self.address = reason, address
 
-    def on_refusal(self, reason: str, address: int, now: float) -> None:
+    def on_refusal(self, reason: str, address: Address, now: float) -> None:
         """Note a NAK. A client starts over at once, so each refused offer counts, however fast they follow."""
         if not self.silences and not self.refusals:
             self.since = now
@@ -67,7 +68,7 @@ class Contest:
 
     __slots__ = ("address", "clients", "since", "until")
 
-    def __init__(self, address: int, clients: tuple[bytes, bytes], since: float, until: float) -> None:
+    def __init__(self, address: Address, clients: tuple[bytes, bytes], since: float, until: float) -> None:
         self.address = address
         self.clients = clients
         self.since = since
@@ -84,7 +85,7 @@ class Outcomes:
         self.contests: OrderedDict[bytes, Contest] = OrderedDict()  # under both of its clients
         self.served_at: deque[float] = deque(maxlen=MAX_CLIENTS)  # when clients accepted an offer, of any server
 
-    def note(self, chaddr: bytes, now: float, message: str, outcome: str, reason: str, address: int) -> None:
+    def note(self, chaddr: bytes, now: float, message: str, outcome: str, reason: str, address: Address) -> None:
         """Record a decision about a client; the arguments are those of the decision log."""
         if self.contests:
             self._settle(chaddr, outcome, address)
@@ -102,7 +103,7 @@ class Outcomes:
         elif outcome == "refused" or reason == "nak-rate":
             self._of(chaddr, now).on_refusal(reason if outcome == "refused" else "", address, now)
         elif outcome == "waiting" or outcome in _PENDING or reason in _UNANSWERED:
-            requested = address if message == "REQUEST" else 0
+            requested = address if message == "REQUEST" else NO_ADDRESS
             self._of(chaddr, now).on_silence(reason, requested, now, is_pending=outcome in _PENDING)
         else:
             self.attempts.pop(chaddr, None)
@@ -115,13 +116,13 @@ class Outcomes:
         remember(self.attempts, chaddr, found, MAX_CLIENTS)
         return found
 
-    def contest(self, address: int, clients: tuple[bytes, bytes], until: float, now: float) -> None:
+    def contest(self, address: Address, clients: tuple[bytes, bytes], until: float, now: float) -> None:
         """Record that two clients hold ``address``, both at least ``until`` then."""
         found = Contest(address, clients, now, until)
         for chaddr in clients:
             remember(self.contests, chaddr, found, MAX_CLIENTS)
 
-    def _settle(self, chaddr: bytes, outcome: str, address: int) -> None:
+    def _settle(self, chaddr: bytes, outcome: str, address: Address) -> None:
         """End a client's contest if this decision shows that it no longer uses the address."""
         found = self.contests.get(chaddr)
         if found is None:

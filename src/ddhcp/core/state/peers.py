@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ..address_set import AddressSet
 from ..compat.classic import ClassicPresence
 from ..compat.older_versions import OlderPeers
@@ -92,7 +92,7 @@ class Peers:
         """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""
         peer.sequence = max(peer.sequence, sequence)
 
-    def set_partner(self, peer: Peer, address: int) -> None:
+    def set_partner(self, peer: Peer, address: Address) -> None:
         """Make a peer a failover partner with that IPv4 address, or no partner (0)."""
         peer.partner_address = address
         if address:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
-from ...primitives.identifiers import NO_PEER, BlockIndex, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
 from ..errors import require
@@ -135,7 +135,7 @@ class ReplicaSets:
         """Return the replica set of address block ``index``, None if this node does not store the block."""
         return self._sets.get(index)
 
-    def at(self, address: int) -> ReplicaSet:
+    def at(self, address: Address) -> ReplicaSet:
         """Return the replica set of an address in a stored block."""
         return self._sets[self._context.pool.index_of(address)]
 

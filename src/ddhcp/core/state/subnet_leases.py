@@ -6,7 +6,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from .client_index import ClientIndex
 
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
@@ -39,9 +39,9 @@ class SubnetLeases:
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
         self.free_elsewhere: dict[NodeIdentity, int] = {}
-        self.offers: dict[int, None] = {}
+        self.offers: dict[Address, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
-        self._quarantined: dict[int, float] = {}
+        self._quarantined: dict[Address, float] = {}
 
     def count_free(self, index: BlockIndex, change: int) -> None:
         """Adjust the number of addresses that this node can allocate in a block."""
@@ -56,16 +56,16 @@ class SubnetLeases:
         if not count:
             del self.free_elsewhere[node]
 
-    def quarantine(self, address: int, until: float = -math.inf) -> None:
+    def quarantine(self, address: Address, until: float = -math.inf) -> None:
         """Move an address to the end of the quarantine queue, not to be probed before ``until``."""
         self._quarantined.pop(address, None)
         self._quarantined[address] = until
 
-    def end_quarantine(self, address: int) -> float:
+    def end_quarantine(self, address: Address) -> float:
         """Remove an address from quarantine. Returns the time from which it could have been probed."""
         return self._quarantined.pop(address, -math.inf)
 
-    def oldest_quarantined(self, now: float) -> int | None:
+    def oldest_quarantined(self, now: float) -> Address | None:
         """Return the oldest quarantined address that may be probed again, if any."""
         for address in islice(self._quarantined, MAX_TRIED):
             if self._quarantined[address] <= now:

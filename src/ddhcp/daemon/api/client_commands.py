@@ -10,7 +10,7 @@ from typing import Final
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import dhcp
 from ...settings.addresses6 import is_ipv6
 from ...swarm import MAX_NAME_BYTES
@@ -58,7 +58,7 @@ class ClientCommands:
         device_name = "" if host.name or host.is_duid else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
-            address = int(host.address)
+            address = Address(int(host.address))
             taken = next((each for each in self._node.reservations() if each.address == address), None)
             if taken is not None and {host.mac, old_mac}.isdisjoint(taken.hardware_addresses):
                 raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
@@ -89,8 +89,8 @@ class ClientCommands:
         address, inspect = _reserved(arguments), self._node.inspect
         if (
             isinstance(address, IPv4Address)
-            and inspect.is_reserved(int(address))
-            and not inspect.is_for_a_host(int(address))
+            and inspect.is_reserved(Address(int(address)))
+            and not inspect.is_for_a_host(Address(int(address)))
         ):
             raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
         return edits.HostEdit(device, address, name, is_duid=len(device) != ETHERNET_SIZE)

@@ -25,6 +25,7 @@ from ...core.state.blocks import BlockState
 from ...core.state.lease import LeaseState
 from ...core.views import PeerView
 from ...dhcp.constants import CHADDR_SIZE, OPT_LEASE_TIME, OPT_SERVER_ID
+from ...primitives.identifiers import Address
 from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
 from ..host_names import HostNames
@@ -437,7 +438,7 @@ class Api:
         if has_ipv6 and (named := self._explainer6.called(subject)) is not None:
             return named
         try:
-            address = int(IPv4Address(subject))
+            address = Address(int(IPv4Address(subject)))
         except AddressValueError:
             raise RequestError(
                 f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01) nor a DUID"

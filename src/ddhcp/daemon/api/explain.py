@@ -15,7 +15,7 @@ from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from .rows import address_text, block_row, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], dict[str, object]]
@@ -75,7 +75,7 @@ _REASONS = {
 _DENIALS = frozenset({"denied", "denied-host", "denied-class", "no-subnet", "own-giaddr", "relay-not-allowed"})
 
 
-def explain_address(node: Node, pool: Pool, address: int, now: float, row: LeaseRow) -> dict[str, object]:
+def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> dict[str, object]:
     """Describe an address: its block, its lease and recent request outcomes for it."""
     answer: dict[str, object] = {"address": dotted(address), "in_pool": address in pool}
     if address not in pool:
@@ -149,7 +149,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     }
 
 
-def decisions_for_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
+def decisions_for_address(node: Node, address: Address, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:

@@ -9,6 +9,7 @@ from ...core import Node, dotted
 from ...core.ipv6.prefix import Prefix
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
+from ...primitives.identifiers import Address
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, string_argument
 
 _CURSOR = re.compile("1?[0-9a-f]{1,7}")
@@ -41,13 +42,13 @@ def cursor_text(following: int | None) -> str | None:
     return dotted(following) if following < FIRST_SLOT else f"{following - FIRST_SLOT:x}"
 
 
-def leasable_argument(node: Node, arguments: Arguments) -> tuple[int, str]:
+def leasable_argument(node: Node, arguments: Arguments) -> tuple[Address, str]:
     """Return the argument ``address`` as the lease table knows it, an IPv4 address or a slot, and as text."""
     given = prefix_argument(arguments, "address")
     if given is None:
         if ":" in string_argument(arguments, "address", MAX_SUBJECT):
             raise RequestError('"address" must be an IP address such as 10.0.0.5 or 2001:db8::5, or an IPv6 prefix')
-        address = address_argument(arguments, "address")
+        address = Address(address_argument(arguments, "address"))
         if address >= FIRST_SLOT:
             raise RequestError(f"{dotted(address)} is not in the pool {node.subnets.pool}")
         return address, dotted(address)

@@ -19,7 +19,7 @@ from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease, StoredPast
 from ...dhcp import suboptions
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import HistoryRow
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE
@@ -46,7 +46,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        self._written: dict[int, tuple[bytes, float]] = {}  # address -> holder and time of the last write
+        self._written: dict[Address, tuple[bytes, float]] = {}  # address -> holder and time of the last write
         self._prune_at = math.inf
         self._unrecorded: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
 
@@ -120,7 +120,7 @@ class HistoryRecorder:
             )  # fmt: skip
             self._save(_effect(past))
 
-    def _estimate_end(self, address: int, at: float) -> float:
+    def _estimate_end(self, address: Address, at: float) -> float:
         return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
@@ -143,11 +143,11 @@ class HistoryRecorder:
         return _effect(past)
 
 
-def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[int, bytes]:
+def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
     """Read the arguments of a hook call as the history stores them."""
     octets = bytes.fromhex(mac.replace(":", "").strip("-"))
     if duid is None:
-        return int(IPv4Address(address)), octets
+        return Address(int(IPv4Address(address))), octets
     text, _, bits = address.partition("/")
     first, length = int(IPv6Address(text)), int(bits or BITS)
     return slot_of(first, length), holder_key(octets, first, length, bytes.fromhex(duid.replace(":", "")))

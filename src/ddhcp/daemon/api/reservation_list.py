@@ -13,6 +13,7 @@ from ...core import Node, dotted
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
+from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
 from ..shared_config import dual_stack, labels
@@ -116,7 +117,7 @@ class ReservationList:
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
 
-    def _why_not(self, chaddr: bytes, address: int, now: float) -> str:
+    def _why_not(self, chaddr: bytes, address: Address, now: float) -> str:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
         inspect = self._node.inspect
         lease, present = inspect.lease(address), inspect.lease_of(chaddr)

@@ -10,6 +10,7 @@ from ...core import Node, dotted
 from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
+from ...primitives.identifiers import Address
 from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
 from .redundancy import END_WAIT, is_running, label, wait_s
 from .rows import mac_text
@@ -117,7 +118,7 @@ def _client(node: Node, chaddr: bytes) -> str:
     return mac_text(chaddr) if client is None else client.duid.hex(":")
 
 
-def _address(node: Node, address: int) -> str:
+def _address(node: Node, address: Address) -> str:
     return dotted(address) if address < FIRST_SLOT else str(node.inspect.slots.prefix_at(address))
 
 

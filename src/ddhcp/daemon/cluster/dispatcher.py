@@ -9,7 +9,7 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...store.history import HistoryQuery
 from ..host_names import HostNames
 from ..runtime.deferred import Deferred, settled
@@ -140,7 +140,7 @@ class ClusterDispatcher:
 
     # --- one lease ------------------------------------------------------------------------------
 
-    def find_lease(self, address: int, now: float) -> Deferred[tuple[NodeIdentity, m.Client] | None]:
+    def find_lease(self, address: Address, now: float) -> Deferred[tuple[NodeIdentity, m.Client] | None]:
         """Find the active lease of an address, and the peer that holds it (empty for this node).
 
         If the owner does not reply, this node's replica stands in.
@@ -164,7 +164,7 @@ class ClusterDispatcher:
 
         return poll.map(choose)
 
-    def has_ended(self, address: int, holder: bytes, now: float) -> Deferred[bool]:
+    def has_ended(self, address: Address, holder: bytes, now: float) -> Deferred[bool]:
         """Return whether ``holder`` no longer leases ``address``; False if the node responsible does not reply.
 
         While that node is down, this node's replica stands in.
@@ -176,7 +176,7 @@ class ClusterDispatcher:
             return settled(replica.holder != holder)
         return self._is_gone(owner, address, holder, now)
 
-    def _is_gone(self, peers: list[NodeIdentity], address: int, holder: bytes, now: float) -> Deferred[bool]:
+    def _is_gone(self, peers: list[NodeIdentity], address: Address, holder: bytes, now: float) -> Deferred[bool]:
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def is_over(reply: m.LeaseReply) -> bool:
@@ -184,7 +184,7 @@ class ClusterDispatcher:
 
         return poll.map(lambda found: not found[1] and all(map(is_over, found[0].values())))
 
-    def _remote_owner(self, address: int, now: float) -> list[NodeIdentity]:
+    def _remote_owner(self, address: Address, now: float) -> list[NodeIdentity]:
         inspect = self._node.inspect
         block = inspect.block_at(address, now)
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []

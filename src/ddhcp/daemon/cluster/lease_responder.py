@@ -10,6 +10,7 @@ from ...core import Node
 from ...core.ipv6.holder import holder_key
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
+from ...primitives.identifiers import Address
 from ..host_names import HostNames
 from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
 
@@ -38,12 +39,12 @@ class LeaseResponder:
             clients.append(client)
         return ClientsReply(request.number, tuple(clients), following or 0)
 
-    def active(self, address: int, now: float) -> Client | None:
+    def active(self, address: Address, now: float) -> Client | None:
         """Return the active lease of an address, if this node has one."""
         lease = self._node.inspect.lease(address)
         return self._client(lease, now) if lease is not None and lease.state == "leased" else None
 
-    def replica(self, address: int, now: float) -> Client | None:
+    def replica(self, address: Address, now: float) -> Client | None:
         """Return this node's replica of another node's active lease, if it has one."""
         leases, _ = self._node.inspect.leases(address, 1, copies=True, ipv6=address >= FIRST_SLOT)
         return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)

@@ -11,7 +11,7 @@ from zlib import crc32
 from ...core import dotted
 from ...core.effects import ForgetHost
 from ...core.records import StoredHost
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...settings.addresses import read_mac
 from ...swarm import MAX_NAME_BYTES
 from ..shared_config.entries import RESERVATION, try_parse
@@ -52,7 +52,7 @@ def _to_host(record: Record) -> StoredHost | None:
         return StoredHost(mac, None, b"", record.version, author, is_removed=True)
     name, address = fields.get("hostname", "").encode(), fields.get("address")
     name = name if name.isascii() and len(name) <= MAX_NAME_BYTES else b""
-    return StoredHost(mac, None if address is None else int(address), name, record.version, author)
+    return StoredHost(mac, None if address is None else Address(int(address)), name, record.version, author)
 
 
 def _digest(hosts: Iterable[StoredHost]) -> int:

@@ -17,7 +17,7 @@ from ...core.ipv6.holder import read_holder
 from ...core.ipv6.prefix import Prefix
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredHost
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import LATEST, HistoryQuery, HistoryRow, Subject
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
@@ -78,7 +78,7 @@ class Client:
     For a slot, ``mac`` is the start of the binding's digest, and ``client_id`` its holder key followed by the IAID.
     """
 
-    address: int
+    address: Address
     mac: bytes
     state: str
     left_s: int  # until expiry; negative afterwards
@@ -114,7 +114,7 @@ class LeaseRequest:
     """Requests the active lease of an address, and releases it if its client has the MAC address ``release``."""
 
     number: int
-    address: int
+    address: Address
     release: bytes = b""
 
 

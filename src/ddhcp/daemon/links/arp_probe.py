@@ -10,6 +10,7 @@ from typing import Final
 
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
+from ...primitives.identifiers import Address
 from .datagrams import SendQueue
 from .interfaces import Interface
 
@@ -42,7 +43,7 @@ class ArpProber:
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._pending: OrderedDict[int, float] = OrderedDict()  # timeouts by address, the oldest probe first
+        self._pending: OrderedDict[Address, float] = OrderedDict()  # timeouts by address, the oldest probe first
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
             header = struct.pack("HP", len(_IS_REPLY), ctypes.addressof(_FILTER))
@@ -108,7 +109,7 @@ def probe_frame(mac: bytes, address: int, sender: int = 0) -> bytes:
     return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
 
 
-def parse_sender(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
+def parse_sender(frame: bytes, own_mac: bytes) -> tuple[Address, bytes] | None:
     """Return the IPv4 and hardware address of an ARP reply's sender; None for own or malformed frames and requests.
 
     A host that has the address replies. A request soon after a probe is more likely from the client that has just got

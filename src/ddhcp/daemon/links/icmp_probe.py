@@ -10,6 +10,7 @@ from collections import OrderedDict
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
 from ...core.state.lease import UNIDENTIFIED
+from ...primitives.identifiers import Address
 
 _ECHO_REPLY, _ECHO_REQUEST = 0, 8
 _SOL_RAW, _ICMP_FILTER = 255, 1  # raw(7)
@@ -53,7 +54,7 @@ class IcmpProber:
             address, icmp = int.from_bytes(packet[12:16], "big"), packet[(packet[0] & 0xF) * 4 :]
             if address in self._pending and icmp[4:] == self._pending[address][1]:
                 del self._pending[address]
-                found.append(AddressProbed("", address, True, UNIDENTIFIED))
+                found.append(AddressProbed("", Address(address), True, UNIDENTIFIED))
         return found
 
     def close(self) -> None:

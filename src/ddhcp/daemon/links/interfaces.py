@@ -12,6 +12,8 @@ import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from ...primitives.identifiers import Address
+
 LINK_LOCAL = b"\xfe\x80"  # the first bytes of an IPv6 link-local address
 
 _NETLINK_GET_STRICT_CHK = 12  # the kernel answers only for the interface asked for (Linux 4.20)
@@ -49,6 +51,7 @@ _MAX_DUMPS = 5  # retries of an address dump interrupted by changes
 _TIMEOUT_S = 2.0  # a safeguard; the kernel replies immediately
 
 _Addresses = list[tuple[int, int]]  # with their prefix lengths
+_Addresses4 = list[tuple[Address, int]]
 
 
 @dataclass(slots=True, frozen=True)
@@ -65,9 +68,9 @@ class Interface:
     mac: bytes
     mtu: int
     is_up: bool
-    ipv4: tuple[int, int] | None
+    ipv4: tuple[Address, int] | None
     link_local: bytes | None
-    more_ipv4: tuple[tuple[int, int], ...] = ()
+    more_ipv4: tuple[tuple[Address, int], ...] = ()
     parent: int = 0  # of a macvlan or ipvlan device: the index of the interface whose link it shares
     link_locals: tuple[bytes, ...] = ()
     ipv6: tuple[tuple[int, int], ...] = ()
@@ -147,9 +150,9 @@ def interface_with_address(address: bytes) -> str | None:
     return None
 
 
-def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses, dict[bytes, int], _Addresses]:
+def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses4, dict[bytes, int], _Addresses]:
     """An interface's IPv4 addresses, its IPv6 link-local ones with their flags, and its other IPv6 ones."""
-    ipv4: _Addresses = []
+    ipv4: _Addresses4 = []
     ipv6: _Addresses = []
     link_locals: dict[bytes, int] = {}
     query = _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)
@@ -164,7 +167,7 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses, dict[byte
         address = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
         flags = _UINT32.unpack(attributes[_IFA_FLAGS])[0] if _IFA_FLAGS in attributes else low_flags
         if family == socket.AF_INET and len(address) == 4:
-            ipv4.append((int.from_bytes(address, "big"), prefix_len))
+            ipv4.append((Address(int.from_bytes(address, "big")), prefix_len))
         elif family == socket.AF_INET6 and not flags & _IFA_F_DADFAILED:
             if address.startswith(LINK_LOCAL):
                 link_locals[address] = flags

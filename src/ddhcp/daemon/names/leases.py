@@ -16,6 +16,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...dhcp import host_label
 from ...primitives.digests import blake2b
+from ...primitives.identifiers import Address
 
 PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
@@ -55,9 +56,9 @@ class NamedLease:
         return self.address >= FIRST_IPV6
 
 
-def table_number(address: int) -> int:
+def table_number(address: int) -> Address:
     """Return the number under which the lease table keeps an address."""
-    return address if address < FIRST_IPV6 else slot_of(address, BITS)
+    return Address(address) if address < FIRST_IPV6 else slot_of(address, BITS)
 
 
 def is_stand_in(mac: bytes) -> bool:
@@ -97,7 +98,7 @@ class LocalLeases:
             self._are_current = not awaited or now >= self._started_at + limit_s
         return self._are_current
 
-    def stores(self, address: int) -> bool:
+    def stores(self, address: Address) -> bool:
         """Return whether this node owns or replicates the lease of an address."""
         return self._node.inspect.lease(address) is not None or bool(self._node.inspect.copied_from(address))
 
@@ -153,8 +154,8 @@ class LocalLeases:
         if label is None:
             return None
         renewed_at = self._node.inspect.sighting(lease.address).heard_at
-        address, mac, client_id = (
-            lease.address,
+        address: int = lease.address  # the IPv6 address itself replaces a slot
+        mac, client_id = (
             lease.chaddr,
             lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
         )

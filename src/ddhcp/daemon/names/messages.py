@@ -10,6 +10,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from ...core.pool import FIRST_SLOT
 from ...dhcp import host_label
+from ...primitives.identifiers import Address
 from ...swarm import MAX_MEMO_BYTES
 from .leases import FIRST_IPV6, NamedLease
 
@@ -82,7 +83,7 @@ class PresenceQuery:
     ``may_forward``: the sender does not know at which node the client last renewed.
     """
 
-    address: int
+    address: Address
     mac: bytes
     since: float
     may_forward: bool = False

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from ...core.effects import ProbeAddress
+from ...primitives.identifiers import Address
 from ..links.arp_probe import parse_sender, probe_frame
 from ..links.icmp_probe import IcmpProber
 from ..links.interfaces import Interface, interfaces_with_ipv4
@@ -88,7 +89,7 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
                     link.send(macs[address] + frame[6:] if attempts_left else frame)
                 if not on_link:
                     with contextlib.suppress(OSError):  # no route
-                        icmp.probe(ProbeAddress("", address, ATTEMPT_S), time.monotonic())
+                        icmp.probe(ProbeAddress("", Address(address), ATTEMPT_S), time.monotonic())
             deadline = time.monotonic() + ATTEMPT_S
             while silent and (left_s := deadline - time.monotonic()) > 0:
                 ready = select.select([each.fileno() for each in links] + [icmp.fileno()], [], [], left_s)[0]

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from ...dhcp import FORBIDDEN_NAMES
+from ...primitives.identifiers import Address
 from .first_use import ClientKey, FirstUseTimes
 from .leases import NamedLease, is_stand_in
 from .messages import Presence, PresenceQuery, Ranking
@@ -180,7 +181,8 @@ class NameTable:
                 lease, settled_at = candidate.lease, candidate.lease.renewed_at + SETTLE_S
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
                 if not lease.is_configured and not lease.is_ipv6 and now >= settled_at:
-                    yield PresenceQuery(lease.address, lease.mac, max(since, settled_at)), candidate.presence
+                    query = PresenceQuery(Address(lease.address), lease.mac, max(since, settled_at))
+                    yield query, candidate.presence
                 if not candidate.is_absent:
                     break
 

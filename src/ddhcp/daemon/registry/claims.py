@@ -11,7 +11,7 @@ from typing import Final
 
 from ...core.identity.peer import address_text
 from ...core.pool import Pool
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ..links.routed_link import mac_for
 from . import keys
 from .endpoint import EtcdError
@@ -46,7 +46,7 @@ class BlockClaims:
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
     def claim(
-        self, first: int, previous_owner: NodeIdentity, lease: int, own_leases: Container[int]
+        self, first: Address, previous_owner: NodeIdentity, lease: int, own_leases: Container[int]
     ) -> tuple[bytes, NodeIdentity] | None:
         """Claim an address block under the etcd ``lease`` if it is free, this node's or ``previous_owner``'s.
 
@@ -69,22 +69,22 @@ class BlockClaims:
                 break
         return None
 
-    def release(self, first: int, own_leases: Container[int]) -> None:
+    def release(self, first: Address, own_leases: Container[int]) -> None:
         """Release an address block by deleting those of its etcd keys that this node still owns."""
         block = self._read(first)
         ours = [entry.key for entry in block.entries if entry.lease in own_leases]
         if ours:
             self._etcd.commit(map(KeyRange, ours), block.revision, dict.fromkeys(ours), 0)
 
-    def held(self, lease: int) -> tuple[set[int], set[int]]:
+    def held(self, lease: int) -> tuple[set[Address], set[Address]]:
         """Return the blocks attached to an etcd lease, and those that a version 0.2 node has taken over from it."""
         attached = set(self._etcd.keys_of(lease))
-        blocks = {keys.parse_block_key(key).start for key in attached if key.startswith(keys.BLOCKS)}
+        blocks = {Address(keys.parse_block_key(key).start) for key in attached if key.startswith(keys.BLOCKS)}
         home = self._home
         taken = {first for first in blocks if first in home and keys.legacy_block_key(home, first) not in attached}
         return blocks - taken, taken
 
-    def _read(self, first: int) -> _Snapshot:
+    def _read(self, first: Address) -> _Snapshot:
         own_key, around = keys.block_key(first, self._size), keys.blocks_around(first)
         pools = keys.legacy_pools(first, self._size)
         legacy = {pool: KeyRange(keys.legacy_block_key(pool, first)) for pool in pools}

@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from ...core.pool import MAX_BLOCK_SIZE, MAX_PREFIX_LEN, MIN_PREFIX_LEN, Pool, dotted
+from ...primitives.identifiers import Address
 from .etcd import KeyRange
 
 BLOCKS: Final = "ddhcp/blocks/"
@@ -46,10 +47,10 @@ def nodes_prefix(swarm: str) -> str:
 def legacy_pools(first: int, size: int) -> list[Pool]:
     """Return every pool in which version 0.2 could have claimed an address block."""
     lengths = (length for length in range(MIN_PREFIX_LEN, MAX_PREFIX_LEN + 1) if 1 << (32 - length) >= size)
-    return [Pool(first - first % (1 << (32 - length)), length, size) for length in lengths]
+    return [Pool(Address(first - first % (1 << (32 - length))), length, size) for length in lengths]
 
 
-def legacy_block_key(pool: Pool, first: int) -> str:
+def legacy_block_key(pool: Pool, first: Address) -> str:
     """Return an address block's etcd key in a pool, in the layout of ddhcp 0.2."""
     return f"{_legacy_prefix(pool)}blocks/{pool.index_of(first)}"
 

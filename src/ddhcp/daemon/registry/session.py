@@ -11,7 +11,7 @@ from ...core.effects import AskRegistry
 from ...core.events import RegistryAnswered
 from ...core.pool import Pool
 from ...core.state.blocks import UNKNOWN_ADDRESS
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from .claims import BlockClaims
 from .directory import NodeDirectory
 from .endpoint import EtcdError
@@ -36,7 +36,7 @@ class Session:
         self._ttls: dict[int, int] = {}  # by lease, as etcd confirmed them during the current request
         self._lease = 0  # the one for new claims
         self._registered = 0  # the one that the node keys are attached to
-        self._releasing: set[int] = set()  # never reported as held: a delete that timed out may still arrive
+        self._releasing: set[Address] = set()  # never reported as held: a delete that timed out may still arrive
         self._deadline = 0.0
 
     def handle(self, request: AskRegistry) -> RegistryAnswered:
@@ -92,7 +92,7 @@ class Session:
 
     def _confirm(self) -> tuple[BlockIndex, ...]:
         """Return the indices of the blocks that etcd holds for this node, and drop the etcd leases left empty."""
-        held: set[int] = set()
+        held: set[Address] = set()
         for lease in list(self._ttls):
             blocks, taken = self._claims.held(lease)
             held |= blocks

@@ -10,6 +10,7 @@ from ...core.ipv6.slot_plan import SlotPlan
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
 from ...dhcp6.constants import OPT_IA_NA, OPT_IA_PD
+from ...primitives.identifiers import Address
 from ..model import ADDRESS_BITS, ImportModel, Lease6
 from ..report import Location, Severity
 
@@ -29,12 +30,12 @@ def identity_of(lease: Lease6) -> bytes:
     return ia_identity(OPT_IA_NA if lease.leased.prefixlen == ADDRESS_BITS else OPT_IA_PD, lease.iaid, lease.duid)
 
 
-def slot_for(lease: Lease6, slots: SlotPlan | None) -> int | None:
+def slot_for(lease: Lease6, slots: SlotPlan | None) -> Address | None:
     """Return a lease's place in the lease table, if the configuration provides for it."""
     return slots.slot_of(int(lease.leased.network_address), lease.leased.prefixlen) if slots is not None else None
 
 
-def stored_slot(lease: Lease6, slots: SlotPlan | None) -> int | None:
+def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
     """Return where to store a lease. A prefix of another length is stored too, so that none in it is delegated."""
     if slots is None or not _is_in_pool(lease, slots):
         return slot_for(lease, slots)
@@ -42,7 +43,7 @@ def stored_slot(lease: Lease6, slots: SlotPlan | None) -> int | None:
     return slot if slots.run_at(slot) is None else slot_for(lease, slots)
 
 
-def record(lease: Lease6, slot: int, state: str, expires_at: float) -> StoredLease:
+def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> StoredLease:
     """Return the record of a lease. Where its client is remains unknown until it renews."""
     identity, leased = identity_of(lease), leased_field(int(lease.leased.network_address), lease.leased.prefixlen)
     fields = leased + client_fields(lease.mac, 0, False, b"", b"")

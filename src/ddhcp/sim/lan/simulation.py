@@ -9,6 +9,7 @@ from ...core.events import Dhcp6Received
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
+from ...primitives.identifiers import Address
 from ..addresses import as_text
 from ..client import CLIENT_DELAY_S, Client
 from ..client6 import Client6
@@ -142,7 +143,7 @@ class LanSimulation(World):
         return super().who_has(host, address) if self._lan.answers_probes else None
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
-        peer = self._by_address.get(datagram.address)
+        peer = self._by_address.get(Address(datagram.address))
         if peer is not None and self._share_client_link(host.number, peer.number) and not self._is_lost():
             self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
             self.engine.after(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ....dhcp import Message
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...events import ClientLink, DhcpReceived
 from ...state.component import Component, State
 from ..exchange import Exchange
@@ -43,12 +44,12 @@ class Admission(Component):
         data = event.data
         chaddr = data[CHADDR_AT : CHADDR_AT + _CHADDR_SIZE]
         if any(ciaddr := data[CIADDR_AT : CIADDR_AT + 4]):
-            return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
-        giaddr = int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big")
+            return self._rate_limits.has_address(chaddr, Address(int.from_bytes(ciaddr, "big")))
+        giaddr = Address(int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big"))
         if giaddr and not self._policies.subnets.accepts_relay(giaddr):
             if not self._relays.is_neighbour(giaddr, event.link):
                 return False
-            giaddr = 0
+            giaddr = NO_ADDRESS
         scopes = self._policies.subnets.scopes_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, scope) for scope in scopes)
 
@@ -75,7 +76,7 @@ class Admission(Component):
             return False
         return self.check_rate(exchange, "discover-rate", now)
 
-    def admit_inform(self, exchange: Exchange, address: int, now: float) -> bool:
+    def admit_inform(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether an INFORM from ``address`` is answered."""
         if not address or not (address in exchange.policy.network or is_on_link(address, exchange.policy.link)):
             reason = "inform-from-elsewhere"
@@ -94,11 +95,11 @@ class Admission(Component):
         self._load_balancer.on_server_selected(exchange, request.server_identifier or 0)
         self._context.count("dhcp.other_server_chosen")
         self._decisions.note(
-            exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or 0
+            exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or NO_ADDRESS
         )
         return False
 
-    def check_rate(self, exchange: Exchange, reason: str, now: float, address: int = 0) -> bool:
+    def check_rate(self, exchange: Exchange, reason: str, now: float, address: Address = NO_ADDRESS) -> bool:
         """Return whether a client is within the allocation rate limit. If not, log the drop under ``reason``."""
         is_allowed = self._rate_limits.admits_request(exchange, now)
         if reason and not is_allowed:

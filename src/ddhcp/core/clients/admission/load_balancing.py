@@ -17,7 +17,7 @@ from typing import Final
 
 from ....dhcp import constants as c
 from ....primitives.digests import blake2b
-from ....primitives.identifiers import NodeIdentity
+from ....primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
@@ -59,7 +59,7 @@ class _LinkPeer:
     """A peer that serves clients on the local ``links``."""
 
     peer: Peer
-    addresses: frozenset[int]
+    addresses: frozenset[Address]
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
     misses: _Misses = field(default_factory=_Misses)
@@ -80,10 +80,10 @@ class LoadBalancer(Component):
         self._address_space = address_space
         self._policies = policies
         self._known: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
-        self._relay_paths: dict[tuple[int, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
+        self._relay_paths: dict[tuple[Address, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
-        self._reserved: set[int] = set()
-        self.own_slots: list[int] = []  # this node's IPv6 addresses that peers might lease
+        self._reserved: set[Address] = set()
+        self.own_slots: list[Address] = []  # this node's IPv6 addresses that peers might lease
 
     # --- servers on the link ----------------------------------------------------------------------
 
@@ -121,7 +121,7 @@ class LoadBalancer(Component):
                 if link.name in known.links and _is_on(each.address, link):
                     self._compare(known, link, each)
 
-    def _exclude(self, addresses: frozenset[int]) -> None:
+    def _exclude(self, addresses: frozenset[Address]) -> None:
         for address in addresses - self._reserved:
             if len(self._reserved) < MAX_ADDRESSES:
                 self._reserved.add(address)
@@ -182,7 +182,7 @@ class LoadBalancer(Component):
                 return misses
         return None
 
-    def _relay_path(self, giaddr: int, peer: Peer) -> _Misses:
+    def _relay_path(self, giaddr: Address, peer: Peer) -> _Misses:
         misses = self._relay_paths.get((giaddr, peer.address))
         if misses is None:
             if len(self._relay_paths) >= MAX_RELAY_PATHS:
@@ -190,7 +190,7 @@ class LoadBalancer(Component):
             misses = self._relay_paths[giaddr, peer.address] = _Misses()
         return misses
 
-    def is_preferred(self, device: bytes, address: int, now: float) -> bool:
+    def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether no running partner that serves the subnet of ``address`` outranks this node for a client."""
         return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
 
@@ -215,7 +215,7 @@ class LoadBalancer(Component):
                 server.links.add(exchange.link)
                 server.misses.count = 0
         if not selected:
-            address = exchange.request.requested_address or 0
+            address = exchange.request.requested_address or NO_ADDRESS
             chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
             self._context.internal_events.append(chosen)
 
@@ -235,7 +235,7 @@ class LoadBalancer(Component):
         return next((waiting.until for waiting in self._deferred.values()), math.inf)
 
 
-def _is_on(address: int, link: ClientLink) -> bool:
+def _is_on(address: Address, link: ClientLink) -> bool:
     """Return whether an address is in the network of a link."""
     return address >> (32 - link.prefix_len) == link.address >> (32 - link.prefix_len)
 

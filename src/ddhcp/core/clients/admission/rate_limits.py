@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...state.component import Component, State
 from ...state.limits import RateLimiter
 from ..exchange import Exchange
@@ -32,7 +32,7 @@ class RateLimits(Component):
         """Return whether a hardware address has or had a lease in a scope."""
         return self._leases.has_served(chaddr, scope)
 
-    def has_address(self, chaddr: bytes, address: int) -> bool:
+    def has_address(self, chaddr: bytes, address: Address) -> bool:
         """Return whether ``address`` is bound to this hardware address in the lease table."""
         if address not in self._context.pool:
             return False

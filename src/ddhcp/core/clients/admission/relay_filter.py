@@ -6,6 +6,7 @@ from collections import OrderedDict
 from typing import Final
 
 from ....dhcp.constants import BROADCAST_ADDRESS
+from ....primitives.identifiers import Address
 from ...events import ClientLink
 from ...state.component import Component, State
 from ...state.limits import RateLimiter, remember
@@ -29,11 +30,11 @@ class RelayFilter(Component):
     def __init__(self, state: State, policies: PolicyResolver) -> None:
         super().__init__(state)
         self._policies = policies
-        self._dropped: OrderedDict[tuple[int, str], tuple[str, float]] = OrderedDict()
-        self._neighbours: OrderedDict[int, None] = OrderedDict()
+        self._dropped: OrderedDict[tuple[Address, str], tuple[str, float]] = OrderedDict()
+        self._neighbours: OrderedDict[Address, None] = OrderedDict()
         self._neighbour_rate = RateLimiter(0, 1, NEW_NEIGHBOURS_PER_S, NEW_NEIGHBOURS_BURST)
 
-    def check(self, giaddr: int, link: ClientLink, is_astray: bool, now: float) -> str:
+    def check(self, giaddr: Address, link: ClientLink, is_astray: bool, now: float) -> str:
         """Return why a relayed message is dropped, or "". ``is_astray``: it failed the reverse path check."""
         links = self._policies.links.values()
         if any(own.has(giaddr) for own in links):
@@ -51,7 +52,7 @@ class RelayFilter(Component):
         self.note_dropped(giaddr, link.name, reason, now)
         return reason
 
-    def is_neighbour(self, giaddr: int, name: str) -> bool:
+    def is_neighbour(self, giaddr: Address, name: str) -> bool:
         """Return whether a relay's address is that of a host in the subnet of the link ``name``."""
         link, network = self._policies.links.get(name), self._leases.plan.network_at(giaddr)
         if link is None or not is_on_link(giaddr, link) or not is_unicast_on(giaddr, link):
@@ -59,7 +60,7 @@ class RelayFilter(Component):
         is_network_address = any(giaddr == own >> (32 - length) << (32 - length) for own, length in link.addresses)
         return not is_network_address and (network is None or network in self._policies.subnets.on_links[name])
 
-    def _admit_neighbour(self, giaddr: int, link: ClientLink, now: float) -> bool:
+    def _admit_neighbour(self, giaddr: Address, link: ClientLink, now: float) -> bool:
         if not self.is_neighbour(giaddr, link.name):
             return False
         is_admitted = giaddr in self._neighbours or self._neighbour_rate.allows(b"", now)
@@ -67,7 +68,7 @@ class RelayFilter(Component):
             remember(self._neighbours, giaddr, None, MAX_NEIGHBOURS)
         return is_admitted
 
-    def note_dropped(self, giaddr: int, link: str, reason: str, now: float) -> None:
+    def note_dropped(self, giaddr: Address, link: str, reason: str, now: float) -> None:
         """Remember that a relay's message was dropped."""
         remember(self._dropped, (giaddr, link), (reason, now), MAX_DROPPED)
 
@@ -75,12 +76,12 @@ class RelayFilter(Component):
         """Forget the rejected relays, which a changed policy may admit."""
         self._dropped.clear()
 
-    def dropped(self, now: float) -> list[tuple[int, str, str]]:
+    def dropped(self, now: float) -> list[tuple[Address, str, str]]:
         """Return address, interface and reason of each recently rejected relay, the latest last."""
         return [(key[0], key[1], reason) for key, (reason, at) in self._dropped.items() if now - at < REPORTED_S]
 
 
-def is_on_link(address: int, link: ClientLink) -> bool:
+def is_on_link(address: Address, link: ClientLink) -> bool:
     """Return whether an address is in one of a link's networks."""
     return any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.addresses)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ...bindings.granting import OFFER_LIFETIME_S, Granting
 from ...bindings.termination import Termination
 from ...state.component import Component, State
@@ -19,7 +19,7 @@ from ..exchange import Exchange
 OFFER_GRACE_S: Final = 4.0
 REPROBE_S: Final = 60.0  # interval between probes of a quarantined address that is still in use
 MAX_LIVE_PROBED: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
-PROBE_PENDING: Final = 0  # in place of an address: a probe is pending
+PROBE_PENDING: Final = NO_ADDRESS  # in place of an address: a probe is pending
 
 
 class AddressSearch(Component):
@@ -31,7 +31,7 @@ class AddressSearch(Component):
         self._termination = termination
         self._conflicts = conflicts
 
-    def find(self, exchange: Exchange, now: float, then: Callback) -> int | None:
+    def find(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
         """Return an address for a new client, None, or ``PROBE_PENDING`` if ``then`` will be called after a probe."""
         scope = exchange.policy.scope
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
@@ -47,7 +47,7 @@ class AddressSearch(Component):
             address = self._reclaim_idle(exchange, b"", now, then)
         return address if address is not None else self._reclaim_quarantined(exchange, now, then)
 
-    def _recycle(self, scope: ScopeNumber, now: float) -> int | None:
+    def _recycle(self, scope: ScopeNumber, now: float) -> Address | None:
         """Reclaim the oldest offer if it is stale, so that a DISCOVER flood cannot exhaust the pool."""
         oldest = self._leases.oldest_offer(scope)
         if oldest is None or not self._is_stale(oldest, now) or self._conflicts.is_awaited(oldest.address):
@@ -59,15 +59,15 @@ class AddressSearch(Component):
     def _is_stale(offer: Lease, now: float) -> bool:
         return offer.expires_at - OFFER_LIFETIME_S + OFFER_GRACE_S <= now
 
-    def _forget(self, offer: Lease) -> int | None:
+    def _forget(self, offer: Lease) -> Address | None:
         self._granting.withdraw_offer(offer)
         return offer.address if self._leases.is_free(offer.address) else None
 
-    def _abandon(self, lease: Lease, now: float) -> int | None:
+    def _abandon(self, lease: Lease, now: float) -> Address | None:
         self._termination.abandon(lease, now)
         return lease.address if self._leases.is_free(lease.address) else None
 
-    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Callback) -> int | None:
+    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Callback) -> Address | None:
         """Reclaim the least recently used lease of a MAC with many client identifiers, unless it is in use.
 
         Some machines send a new identifier at each boot. An empty ``chaddr`` selects any such MAC.
@@ -100,7 +100,7 @@ class AddressSearch(Component):
         """Return whether a lease is well past T1 without a renewal (RFC 2131 4.4.5)."""
         return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
 
-    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Callback) -> int | None:
+    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
         """Reclaim the address that has been quarantined longest, if a conflict probe finds it unused."""
         for _ in range(MAX_TRIED):
             lease = self._leases.oldest_quarantined(exchange.policy.scope, now)
@@ -114,6 +114,6 @@ class AddressSearch(Component):
             self._termination.postpone_reclaim(lease.address, now + REPROBE_S)
         return None
 
-    def _probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> int:
+    def _probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> Address:
         self._conflicts.probe(exchange, address, now, then)
         return PROBE_PENDING

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...authority.authority import Authority
 from ...authority.states import RIVAL_CLAIM
 from ...bindings.eligibility import OFFER, Eligibility
@@ -40,7 +40,7 @@ class Allocator(Component):
         self._conflicts = conflicts
         self._search = search
 
-    def choose(self, exchange: Exchange, now: float, then: Callback) -> int | None:
+    def choose(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
         """Return the client's current, previous or requested address, else a new one; None if there is none.
 
         ``PROBE_PENDING`` means that a probe is running and ``then`` will be called.
@@ -85,7 +85,7 @@ class Allocator(Component):
             return None
         return lease if self.is_valid_for(lease.address, exchange) else None
 
-    def is_grantable(self, exchange: Exchange, address: int, now: float) -> bool:
+    def is_grantable(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether this node may offer ``address`` to the client now."""
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
@@ -93,11 +93,11 @@ class Allocator(Component):
             self._authority.open_for_belief(address, exchange.evidence(address, OFFER), now)
         return self._eligibility.refusal(exchange, address, OFFER, now) is None
 
-    def is_valid_for(self, address: int, exchange: Exchange) -> bool:
+    def is_valid_for(self, address: Address, exchange: Exchange) -> bool:
         """Return whether the configuration lets the client have ``address``."""
         return self._eligibility.misfit(exchange, address) is None
 
-    def ensure_owner(self, address: int, now: float) -> None:
+    def ensure_owner(self, address: Address, now: float) -> None:
         """Inquire the block of an address that a peer has confirmed if its claim was missed: the owner objects."""
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)

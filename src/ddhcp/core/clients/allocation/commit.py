@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from ....primitives.identifiers import Address
 from ...authority.authority import Authority
 from ...bindings.granting import Granting
 from ...state.blocks import BlockState
@@ -37,7 +38,7 @@ class LeaseCommitter(Component):
         self._conflicts = conflicts
         self._replies = replies
 
-    def hold(self, exchange: Exchange, address: int, now: float) -> None:
+    def hold(self, exchange: Exchange, address: Address, now: float) -> None:
         """Set aside an address that is about to be offered to a client."""
         self._granting.offer(address, exchange.key, exchange.chaddr, exchange.request.name, now)
 
@@ -52,7 +53,7 @@ class LeaseCommitter(Component):
         self._granting.withdraw_offer(offer)
         return self._leases.at(offer.address)
 
-    def send_offer(self, exchange: Exchange, address: int, now: float) -> None:
+    def send_offer(self, exchange: Exchange, address: Address, now: float) -> None:
         """Send the OFFER for an address set aside, or lease it at once with Rapid Commit (RFC 4039)."""
         lease_s = exchange.policy.lease_time_s(exchange.request.lease_time_s)
         is_rapid = self._context.config.policy.rapid_commit and exchange.request.rapid_commit
@@ -61,14 +62,14 @@ class LeaseCommitter(Component):
         longest_s = self._granting.longest_s(address, exchange.key, exchange.chaddr, now)
         self._replies.offer(exchange, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
 
-    def send_unheld_offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
+    def send_unheld_offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
         """Send an OFFER that binds nothing here: another node leases the address, or it is 0.0.0.0 (RFC 8925)."""
         self._replies.offer(exchange, address, lease_s, now)
 
     def commit(
         self,
         exchange: Exchange,
-        address: int,
+        address: Address,
         lease_s: int,
         now: float,
         *,
@@ -92,13 +93,15 @@ class LeaseCommitter(Component):
             self.send_ack(exchange, address, granted_s, now, is_rapid=is_rapid)
         return True
 
-    def send_ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+    def send_ack(
+        self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
+    ) -> None:
         """Acknowledge a lease that this node or a peer has granted."""
         self._replies.ack(exchange, address, lease_s, now, is_rapid=is_rapid)
         if not is_rapid:
             self._allocator.ensure_supply(exchange.policy.scope, now)
 
-    def lease_time_s(self, exchange: Exchange, address: int) -> int:
+    def lease_time_s(self, exchange: Exchange, address: Address) -> int:
         """Return the lease time, in seconds, to grant a client for ``address``."""
         lease_s, reserved = exchange.policy.lease_time_s(exchange.request.lease_time_s), exchange.policy.reserved
         if reserved is None or reserved == address:

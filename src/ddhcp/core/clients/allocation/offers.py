@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, DECLINED
 from ..conflicts.detector import ConflictDetector
@@ -42,14 +43,14 @@ class Offers(Component):
             self._wait_queue.remove(exchange)
             self._offer(exchange, address, now)
 
-    def offer_reserved(self, exchange: Exchange, address: int, now: float) -> bool:
+    def offer_reserved(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer a client its reserved address. Returns False if this node cannot grant it."""
         is_grantable = self._allocator.is_grantable(exchange, address, now)
         if is_grantable:
             self._offer(exchange, address, now)
         return is_grantable
 
-    def offer_remote(self, exchange: Exchange, address: int, now: float) -> bool:
+    def offer_remote(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer an address that a peer has confirmed. Returns False if it is not valid for the client."""
         if not self._allocator.is_valid_for(address, exchange):
             return False
@@ -62,9 +63,9 @@ class Offers(Component):
 
     def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:
         """Send an OFFER without an address to a client that prefers IPv6-only operation (RFC 8925 3.3)."""
-        self._committer.send_unheld_offer(exchange, 0, exchange.policy.lease_s, now)
+        self._committer.send_unheld_offer(exchange, NO_ADDRESS, exchange.policy.lease_s, now)
 
-    def _offer(self, exchange: Exchange, address: int, now: float) -> None:
+    def _offer(self, exchange: Exchange, address: Address, now: float) -> None:
         lease = self._leases.at(address)
         if lease is not None and lease.state is DECLINED:  # the client itself answered the probe
             self._committer.send_offer(exchange, address, now)
@@ -79,7 +80,7 @@ class Offers(Component):
             self._committer.send_offer(exchange, address, now)
         self._allocator.ensure_supply(exchange.policy.scope, now)
 
-    def _on_probed(self, address: int, exchange: Exchange, now: float) -> None:
+    def _on_probed(self, address: Address, exchange: Exchange, now: float) -> None:
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED or not exchange.owns(lease):
             return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import HOME_SCOPE
+from ....primitives.identifiers import HOME_SCOPE, Address
 from ...ownership.block_claiming import BlockClaimer
 from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
@@ -41,7 +41,7 @@ class ReservationMoves(Component):
         self._replies = replies
         self._rate = RateLimiter(1 / MOVED_EVERY_S, 2)
 
-    def start(self, exchange: Exchange, address: int, reserved: int, then: Callback, now: float) -> bool:
+    def start(self, exchange: Exchange, address: Address, reserved: Address, then: Callback, now: float) -> bool:
         """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
 
         ``then`` is called if the REQUEST has to be handled again after a probe.
@@ -61,14 +61,14 @@ class ReservationMoves(Component):
         self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
         return True
 
-    def _seek(self, exchange: Exchange, address: int, now: float) -> bool:
+    def _seek(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Query the owner of a reserved address and return True, or else try to claim its block."""
         if self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
             return True
         self._claimer.want(self._context.pool.index_of(address), now)
         return False
 
-    def move(self, exchange: Exchange, address: int, now: float) -> bool:
+    def move(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
         # A DHCPv6 client gets the reserved address in the same Reply, and no DISCOVER omits the MAC, so neither loops.
         host = exchange.policy.reservation

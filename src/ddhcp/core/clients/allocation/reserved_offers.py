@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 
+from ....primitives.identifiers import Address
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
 from ...ownership.block_claiming import BlockClaimer
@@ -28,7 +29,7 @@ class ReservedOffers(Component):
         self._lookup = lookup
         self._offers = offers
 
-    def offer(self, exchange: Exchange, address: int, now: float) -> bool:
+    def offer(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
         self._authority.open_reserved(address, now)
@@ -60,7 +61,7 @@ class ReservedOffers(Component):
         self.log_unavailable(exchange, address, reason)
         return False
 
-    def log_unavailable(self, exchange: Exchange, address: int, reason: str) -> None:
+    def log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
         self._context.count_for(address, "reservations_unavailable")
         client = log_fields(exchange.request, address)

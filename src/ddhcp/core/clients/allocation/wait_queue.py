@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import NO_ADDRESS, ScopeNumber
 from ...formatting import mac_text
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
@@ -88,7 +88,7 @@ class WaitQueue(Component):
     def _log_waiting(self, exchange: Exchange) -> None:
         request = exchange.request
         if isinstance(request, Translation):
-            self._context.log_client(logging.INFO, "client-waiting", request.log_fields(0), link=exchange.link)
+            self._context.log_client(logging.INFO, "client-waiting", request.log_fields(NO_ADDRESS), link=exchange.link)
             return
         self._context.log(
             logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
-from ....primitives.identifiers import BlockIndex
+from ....primitives.identifiers import Address, BlockIndex
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.ownership import Ownership
 from ...state.blocks import BlockState
@@ -31,7 +31,7 @@ class WishedBlocks(Component):
         self._asked_at: dict[BlockIndex, float] = {}  # the latest message that waits, by block
         self._waiting_since: OrderedDict[bytes, float] = OrderedDict()  # by client identity
 
-    def await_claim(self, exchange: Exchange, address: int, now: float) -> bool:
+    def await_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Claim the block of a dynamic address if it is free. Returns whether the message waits for that."""
         leases, index = self._leases, self._context.pool.index_of(address)
         # In a mesh, each client that comes back with an old address would tie up a block at some node.

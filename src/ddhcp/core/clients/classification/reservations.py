@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ....dhcp import Message
 from ....dhcp import constants as c
-from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
@@ -90,7 +90,9 @@ class ReservationIndex:
     """Indexes reservations by all client identifiers. ``scope_at`` maps an address to its subnet."""
 
     def __init__(
-        self, reservations: Sequence[Reservation], scope_at: Callable[[int], ScopeNumber | None] = lambda _: HOME_SCOPE
+        self,
+        reservations: Sequence[Reservation],
+        scope_at: Callable[[Address], ScopeNumber | None] = lambda _: HOME_SCOPE,
     ) -> None:
         self._hosts = _Hosts()
         self._of_other_family: _Hosts | None = None  # they still have a name and classes, but shadow no other entry

@@ -6,7 +6,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...events import AddressProbed
 from ...policy import Probe
 from ...safeguards import Safeguard
@@ -44,9 +44,9 @@ class ArpProbes(Component):
         super().__init__(state)
         self._proxy_arp = proxy_arp
         self.sender = ProbeSender(state)
-        self._in_progress: dict[int, _Probe] = {}
-        self._timeouts: Timers[int] = Timers()
-        self._results: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
+        self._in_progress: dict[Address, _Probe] = {}
+        self._timeouts: Timers[Address] = Timers()
+        self._results: OrderedDict[Address, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
         self.links: Mapping[ScopeNumber, tuple[str, ...]] = {}
         self.configure()
 
@@ -74,7 +74,7 @@ class ArpProbes(Component):
         giaddr, policy = exchange.request.giaddr, exchange.policy
         return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)
 
-    def can_probe_offer(self, exchange: Exchange, address: int) -> bool:
+    def can_probe_offer(self, exchange: Exchange, address: Address) -> bool:
         """Return whether ``address`` can be probed for conflicts before it is offered to a client."""
         if self.can_probe_client(exchange):
             return True
@@ -85,17 +85,17 @@ class ArpProbes(Component):
         lease = self._leases.at(address)
         return address != policy.reserved and (lease is None or lease.chaddr != exchange.chaddr)
 
-    def responder(self, address: int, now: float) -> bytes | None:
+    def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC address that answered a recent probe, ``NOBODY`` if none did, or None without a probe."""
         found = self._results.get(address)
         return found[1] if found is not None and now - found[0] <= FRESH_S else None
 
-    def is_awaited(self, address: int) -> bool:
+    def is_awaited(self, address: Address) -> bool:
         """Return whether a client waits for the conflict probe of ``address``."""
         pending = self._in_progress.get(address)
         return pending is not None and any(pending.then)
 
-    def probe(self, address: int, scope: ScopeNumber, now: float, then: Callback, client: bytes) -> None:
+    def probe(self, address: Address, scope: ScopeNumber, now: float, then: Callback, client: bytes) -> None:
         """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts.
 
         If the rate limit would delay the probe too long, nothing happens until the client retransmits.
@@ -106,26 +106,26 @@ class ArpProbes(Component):
             return
         (pending or self._start(address, scope, now, is_idle=False)).then[client] = then
 
-    def probe_ahead(self, address: int, scope: ScopeNumber, now: float, then: Callback, *, is_idle: bool) -> None:
+    def probe_ahead(self, address: Address, scope: ScopeNumber, now: float, then: Callback, *, is_idle: bool) -> None:
         """Probe an address for which no client waits, then call ``then``. ``is_idle``: no client caused this."""
         (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).then[b""] = then
 
-    def recheck(self, address: int, scope: ScopeNumber, now: float) -> None:
+    def recheck(self, address: Address, scope: ScopeNumber, now: float) -> None:
         """Ask for an address without waiting, so that any answer is a late one."""
         self._enqueue(address, scope, is_idle=False)
         self._send(now)
 
-    def is_in_progress(self, address: int) -> bool:
+    def is_in_progress(self, address: Address) -> bool:
         """Return whether a probe of ``address`` is queued or has yet to time out."""
         return address in self._in_progress
 
-    def _start(self, address: int, scope: ScopeNumber, now: float, *, is_idle: bool) -> _Probe:
+    def _start(self, address: Address, scope: ScopeNumber, now: float, *, is_idle: bool) -> _Probe:
         pending = self._in_progress[address] = _Probe(self._enqueue(address, scope, is_idle=is_idle))
         self._results.pop(address, None)
         self._send(now)
         return pending
 
-    def _enqueue(self, address: int, scope: ScopeNumber, *, is_idle: bool) -> int:
+    def _enqueue(self, address: Address, scope: ScopeNumber, *, is_idle: bool) -> int:
         self._context.count("dhcp.probes")
         links = self.links.get(scope) or (ROUTED,)
         for link in links:
@@ -141,11 +141,11 @@ class ArpProbes(Component):
                     wait_s = self._timeout_s if sent.is_ordinary else max(self._timeout_s, BROADCAST_DELAY_S)
                     self._timeouts.set(sent.address, now + wait_s)
 
-    def note(self, address: int, responder: bytes, now: float) -> None:
+    def note(self, address: Address, responder: bytes, now: float) -> None:
         """Cache which device uses ``address``, as the result of a conflict probe."""
         remember(self._results, address, (now, responder), MAX_PROBES)
 
-    def forget(self, address: int) -> None:
+    def forget(self, address: Address) -> None:
         """Discard the cached conflict probe result of an address that is about to be used."""
         self._results.pop(address, None)
 
@@ -163,7 +163,7 @@ class ArpProbes(Component):
             self.note(event.address, event.mac, now)
         return event.in_use
 
-    def _finish(self, address: int, responder: bytes, now: float) -> None:
+    def _finish(self, address: Address, responder: bytes, now: float) -> None:
         pending = self._in_progress.pop(address)
         self._timeouts.cancel(address)
         self.note(address, responder, now)

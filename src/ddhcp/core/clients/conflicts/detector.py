@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.termination import Termination
 from ...events import AddressProbed
 from ...policy import Probe
@@ -47,13 +47,13 @@ class ConflictDetector(Component):
 
     # --- before an offer ------------------------------------------------------------------------
 
-    def needs_probe(self, exchange: Exchange, address: int, before: Lease | None, now: float) -> bool:
+    def needs_probe(self, exchange: Exchange, address: Address, before: Lease | None, now: float) -> bool:
         """Return whether an offer of ``address``, whose latest binding is ``before``, must wait for a probe."""
         if self._probes.responder(address, now) != NOBODY and self._is_probe_required(exchange, address, before):
             return True
         return self._probes.is_awaited(address)
 
-    def _is_probe_required(self, exchange: Exchange, address: int, before: Lease | None) -> bool:
+    def _is_probe_required(self, exchange: Exchange, address: Address, before: Lease | None) -> bool:
         """Return whether the conflict probe policy covers this offer.
 
         A client's own address is probed only if a conflict is suspected.
@@ -67,7 +67,7 @@ class ConflictDetector(Component):
             return self._leases.is_tainted(address)
         return self._checks_new or before is not None or self._leases.is_tainted(address)
 
-    def probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> None:
+    def probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
         if not self._probes.is_in_progress(address):
             self._probed.charge(exchange.policy.scope)
@@ -77,7 +77,7 @@ class ConflictDetector(Component):
             # The rate limit refused the probe, and the retransmission would pass for one after a lost OFFER.
             self._termination.require_probe(address)
 
-    def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
+    def confirm_offer(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
         responder_mac = self._probes.responder(address, now)
         if responder_mac and not (
@@ -88,14 +88,14 @@ class ConflictDetector(Component):
         self._termination.note_unused(address)
         return True
 
-    def _quarantine(self, address: int, responder_mac: bytes, now: float) -> None:
+    def _quarantine(self, address: Address, responder_mac: bytes, now: float) -> None:
         """Withhold an address that was about to go to a client from all but the device that answered for it."""
         former = self._leases.last_client(address)
         if responder_mac == UNIDENTIFIED and former is not None and former.state is LeaseState.RELEASED:
             responder_mac = former.chaddr[: len(UNIDENTIFIED)]  # most likely its RELEASE was forged, and it will renew
         self._termination.quarantine_conflict(address, responder_mac, now)
 
-    def check_reserved(self, exchange: Exchange, address: int, now: float, then: Callback) -> bool | None:
+    def check_reserved(self, exchange: Exchange, address: Address, now: float, then: Callback) -> bool | None:
         """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
         responder_mac = self._probes.responder(address, now)
         if responder_mac is None and self.can_probe(exchange):
@@ -110,15 +110,15 @@ class ConflictDetector(Component):
         """Return whether ARP probes reach the link of a client."""
         return self._probes.can_probe_client(exchange)
 
-    def responder(self, address: int, now: float) -> bytes | None:
+    def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
         return self._probes.responder(address, now)
 
-    def is_awaited(self, address: int) -> bool:
+    def is_awaited(self, address: Address) -> bool:
         """Return whether a client is waiting for a conflict probe of ``address``."""
         return self._probes.is_awaited(address)
 
-    def forget(self, address: int) -> None:
+    def forget(self, address: Address) -> None:
         """Discard the conflict probe result of an address that has just been leased."""
         self._probes.forget(address)
 
@@ -158,7 +158,7 @@ class ConflictDetector(Component):
 
     # --- probing ahead --------------------------------------------------------------------------
 
-    def take_probed(self, exchange: Exchange, now: float) -> int | None:
+    def take_probed(self, exchange: Exchange, now: float) -> Address | None:
         """Return a free address that was probed in advance, if there is one for the client."""
         scope = exchange.policy.scope
         is_probed = self.can_probe(exchange) or (exchange.request.giaddr and self._probes.can_ping_scope(scope))

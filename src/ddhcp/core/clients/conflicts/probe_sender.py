@@ -6,6 +6,7 @@ import math
 from collections import deque
 from typing import Final
 
+from ....primitives.identifiers import Address
 from ...effects import ProbeAddress
 from ...state.component import Component, State
 
@@ -58,7 +59,7 @@ class ProbeSender(Component):
         """Return how long a new probe would be queued."""
         return max(0.0, self.room_at() - now)
 
-    def add(self, link: str, address: int, *, is_idle: bool = False) -> None:
+    def add(self, link: str, address: Address, *, is_idle: bool = False) -> None:
         """Queue a probe for :meth:`send`.
 
         Only an idle one has the form of RFC 5227. Any other is for an address that a client may have by the time an

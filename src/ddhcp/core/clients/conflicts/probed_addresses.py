@@ -11,7 +11,7 @@ from collections import OrderedDict
 from functools import partial
 from typing import Final
 
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.termination import Termination
 from ...policy import Probe
 from ...state.component import Component, State
@@ -33,9 +33,9 @@ class _Stock:
     __slots__ = ("answered", "burst", "credit", "credit_until", "known", "ready")
 
     def __init__(self) -> None:
-        self.ready: OrderedDict[int, float] = OrderedDict()  # with the instant of their probe, oldest first
-        self.answered: set[int] = set()  # free, but probed again before any offer
-        self.known: set[int] = set()  # ready, answered or being probed
+        self.ready: OrderedDict[Address, float] = OrderedDict()  # with the instant of their probe, oldest first
+        self.answered: set[Address] = set()  # free, but probed again before any offer
+        self.known: set[Address] = set()  # ready, answered or being probed
         self.burst = BurstDetector()
         self.credit = 0  # probes that new clients have earned and not used
         self.credit_until = -math.inf
@@ -74,7 +74,7 @@ class ProbedAddresses(Component):
             stock = self._stocks[scope] = _Stock()
         return stock
 
-    def take(self, client: bytes, scope: ScopeNumber, now: float) -> int | None:
+    def take(self, client: bytes, scope: ScopeNumber, now: float) -> Address | None:
         """Return a probed address for a new client, None if none is ready.
 
         A hash of the client selects it from a small stock, so that a server without its store tends to repeat itself.
@@ -150,7 +150,7 @@ class ProbedAddresses(Component):
         if is_short and self._probe_some(stock, scope, 1, now, is_idle=True):
             self.fill(scope, now)
 
-    def _on_probed(self, stock: _Stock, scope: ScopeNumber, address: int, now: float) -> None:
+    def _on_probed(self, stock: _Stock, scope: ScopeNumber, address: Address, now: float) -> None:
         if stock is not self._stocks.get(scope):
             return  # configured anew meanwhile
         responder_mac = self._arp_probes.responder(address, now)
@@ -164,7 +164,7 @@ class ProbedAddresses(Component):
             self._termination.note_unused(address)
             self._expire_by(scope, now + REPROBE_S)
 
-    def found_in_use(self, address: int, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
+    def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
         """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
         stock = self._stock(scope)
         stock.ready.pop(address, None)

@@ -8,6 +8,7 @@ from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Final
 
+from ....primitives.identifiers import Address
 from ...bindings.termination import Termination
 from ...events import AddressProbed, ClientLink
 from ...formatting import mac_text
@@ -31,9 +32,9 @@ class _Device:
     It is tested after ``suspicious_at`` addresses, and is a proxy if it answers for all ``samples`` before ``until``.
     """
 
-    answered: dict[int, bool] = field(default_factory=dict)
+    answered: dict[Address, bool] = field(default_factory=dict)
     suspicious_at: int = SUSPICIOUS
-    samples: set[int] = field(default_factory=set)
+    samples: set[Address] = field(default_factory=set)
     until: float = math.inf
 
 
@@ -84,12 +85,12 @@ class ProxyArpDetector(Component):
         device.until = now + sender.wait_s(now) + ANSWER_WINDOW_S
 
     @staticmethod
-    def _samples(device: _Device, link: ClientLink) -> set[int]:
+    def _samples(device: _Device, link: ClientLink) -> set[Address]:
         size = 1 << (32 - link.prefix_len)
         first = link.address & ~(size - 1)
-        found: set[int] = set()
+        found: set[Address] = set()
         for number in range(1, min(size, MAX_ADDRESSES)):
-            address = first + number * _STRIDE % size
+            address = Address(first + number * _STRIDE % size)
             if address - first in (0, size - 1) or address == link.address or address in device.answered:
                 continue
             found.add(address)

@@ -14,6 +14,7 @@ from typing import Final
 from ....dhcp import constants as c4
 from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...ipv6.binding import leased_field
@@ -75,20 +76,20 @@ class IaRequest(Translation):
     def on_waiting(self) -> None:
         self._association.is_waiting = True
 
-    def on_offer(self, address: int, lease_s: int, now: float) -> None:
+    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
         if self._is_awaited():
             self._owner.on_offer(self._transaction, self._association, address, lease_s, now)
 
-    def on_ack(self, address: int, lease_s: int, now: float) -> None:
+    def on_ack(self, address: Address, lease_s: int, now: float) -> None:
         if self._is_awaited():
             self._owner.forwarded_grants.note(address, self.chaddr, self.record, now)
             self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
 
-    def on_nak(self, address: int, now: float) -> None:
+    def on_nak(self, address: Address, now: float) -> None:
         if self._is_awaited():
             self._owner.on_nak(self._transaction, self._association)
 
-    def log_fields(self, address: int) -> dict[str, object]:
+    def log_fields(self, address: Address) -> dict[str, object]:
         transaction, association = self._transaction, self._association
         text = self._owner.text_of(association, address) if address else "-"
         return client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
@@ -128,7 +129,7 @@ class Associations(Component):
         for each in transaction.associations:
             remember(self.recent, each.chaddr, (each.identity, transaction.location), MAX_CLIENTS)
 
-    def text_of(self, association: Association, slot: int) -> str:
+    def text_of(self, association: Association, slot: Address) -> str:
         """Return the address or prefix that a slot stands for in an IA."""
         named = [each for each in _named(association.ia) if slot_of(each.address, each.length) == slot]
         return lease_text(named[0].address, named[0].length) if named else lease_text(*self._slots.leased_at(slot))
@@ -144,7 +145,7 @@ class Associations(Component):
         chosen = self._choose(association, named)
         slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
         if kind == c.SOLICIT or (kind == c.REQUEST and slot is None):
-            self._allocate(transaction, association, slot or 0, now)
+            self._allocate(transaction, association, slot or NO_ADDRESS, now)
         elif kind == c.REQUEST and slot is not None:
             self._request(transaction, association, slot, now, is_selecting=True)
         elif chosen is None:
@@ -169,12 +170,12 @@ class Associations(Component):
         valid = [each for each in named if self._slots.slot_of(each.address, each.length) is not None]
         return next((x for x in valid if self._holds(association, slot_of(x.address, x.length))), (valid or named)[0])
 
-    def _holds(self, association: Association, slot: int) -> bool:
+    def _holds(self, association: Association, slot: Address) -> bool:
         lease = self._leases.at(slot)
         return lease is not None and lease.state in ASSIGNED and lease.chaddr == association.chaddr
 
     def _message(
-        self, transaction: Transaction, association: Association, kind: int, pool: int, reserved: int | None
+        self, transaction: Transaction, association: Association, kind: int, pool: int, reserved: Address | None
     ) -> IaRequest:
         policy = self._policies.for_pipeline(transaction.client, pool, reserved)
         message = IaRequest(self, transaction, association, policy, kind)
@@ -184,7 +185,7 @@ class Associations(Component):
             message.options[c4.OPT_FQDN] = bytes((fqdn.flags | _ENCODED_NAME, 0, 0)) + name
         return message
 
-    def _allocate(self, transaction: Transaction, association: Association, hint: int, now: float) -> None:
+    def _allocate(self, transaction: Transaction, association: Association, hint: Address, now: float) -> None:
         reserved = self._pools.reserved(transaction, association)
         pool = self._pools.for_new(transaction, association, hint, reserved)
         if pool is None or self._is_over_limit(transaction, association, now):
@@ -208,7 +209,7 @@ class Associations(Component):
         return is_over
 
     def _request(
-        self, transaction: Transaction, association: Association, slot: int, now: float, *, is_selecting: bool
+        self, transaction: Transaction, association: Association, slot: Address, now: float, *, is_selecting: bool
     ) -> None:
         if not self.transactions.is_current(transaction):
             return
@@ -241,7 +242,7 @@ class Associations(Component):
             association.status = None if association.withdrawn else c.STATUS_NO_BINDING
             self.transactions.defer(transaction, association, now)
         else:
-            self._allocate(transaction, association, 0, now)
+            self._allocate(transaction, association, NO_ADDRESS, now)
 
     def _refuse(self, transaction: Transaction, association: Association, status: int | None, now: float) -> None:
         association.status = status
@@ -258,7 +259,9 @@ class Associations(Component):
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
 
-    def on_offer(self, transaction: Transaction, association: Association, slot: int, lease_s: int, now: float) -> None:
+    def on_offer(
+        self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
+    ) -> None:
         """Advertise what was offered to an IA, or request it if the message commits."""
         association.is_waiting = False
         if transaction.commits:
@@ -269,7 +272,9 @@ class Associations(Component):
         self._pools.count(transaction, association)
         self.transactions.finish(transaction, association, now)
 
-    def on_ack(self, transaction: Transaction, association: Association, slot: int, lease_s: int, now: float) -> None:
+    def on_ack(
+        self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
+    ) -> None:
         """Put what was granted into the Reply. Anything else that a renewing IA names gets a lifetime of 0."""
         association.slot, association.lease_s, association.is_granted = slot, lease_s, True
         if transaction.request.kind in (c.RENEW, c.REBIND):

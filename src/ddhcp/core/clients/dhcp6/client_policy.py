@@ -10,7 +10,7 @@ from ....dhcp import OptionSet
 from ....dhcp import constants as c4
 from ....dhcp6 import Message
 from ....dhcp6 import constants as c
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slot_plan import SlotPlan
@@ -57,9 +57,9 @@ class Client:
         self.host = host
         self.denied = denied
         self.pools: dict[int, list[int]] = {c.OPT_IA_NA: [], c.OPT_IA_PD: []}
-        self.reserved: dict[int, int] = {}
+        self.reserved: dict[int, Address] = {}
         self.terms: dict[int, Terms] = {}
-        self.policies: dict[tuple[int, int | None], ClientPolicy] = {}  # by pool and reserved slot
+        self.policies: dict[tuple[int, Address | None], ClientPolicy] = {}  # by pool and reserved slot
 
 
 class Policies6(Component):
@@ -172,14 +172,14 @@ class Policies6(Component):
         assert self._policy.slots is not None
         return client.terms.get(self._policy.slots.pools[pool].subnet) or client.terms[client.subnets[0]]
 
-    def for_pipeline(self, client: Client, pool: int, reserved: int | None) -> ClientPolicy:
+    def for_pipeline(self, client: Client, pool: int, reserved: Address | None) -> ClientPolicy:
         """Return the policy of one of a client's IAs. ``reserved``: the slot that is reserved for this IA."""
         policy = client.policies.get((pool, reserved))
         if policy is None:
             terms = self.terms_of(client, pool)
             policy = client.policies[pool, reserved] = ClientPolicy(
-                link=ClientLink(client.link.name, 0, 0, client.link.mac),
-                scope=ScopeNumber(self._leases.plan.ipv4_scopes + pool), network=Network(FIRST_SLOT), source=0,
+                link=ClientLink(client.link.name, NO_ADDRESS, 0, client.link.mac),
+                scope=ScopeNumber(self._leases.plan.ipv4_scopes + pool), network=Network(Address(FIRST_SLOT)), source=0,
                 server_id=THIS_SERVER, options=_NO_OPTIONS, options_with_nul=_NO_OPTIONS, lease_s=terms.valid_s,
                 min_s=terms.valid_s, max_s=terms.valid_s, next_server=0, boot_file=b"", server_name=b"",
                 broadcast=Broadcast.AS_ASKED, v6only=False, domain=terms.domain,
@@ -196,19 +196,18 @@ def _located(host: Reservation, slots: SlotPlan) -> Reservation:
         subnet = ELSEWHERE
     only = [at for at, each in enumerate(slots.subnets) if _is_among(each, host.subnets6)] if host.subnets6 else []
     is_nowhere = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None)) and not only
-    return replace(
-        host, address=subnet, subnets=tuple(map(Network, [len(slots.subnets)] if is_nowhere else only)), address6=None,
-        prefix6=None, subnets6=(),
-    )  # fmt: skip
+    networks = tuple(Network(Address(at)) for at in ([len(slots.subnets)] if is_nowhere else only))
+    address = None if subnet is None else Address(subnet)
+    return replace(host, address=address, subnets=networks, address6=None, prefix6=None, subnets6=())
 
 
 def _is_among(subnet: Subnet6, networks: tuple[Prefix, ...]) -> bool:
     return any(subnet.network.first in each for each in networks)
 
 
-def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, int]:
+def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, Address]:
     """Return a host's reserved slots that apply on a link. A prefix outside the pools goes with the host's address."""
-    found: dict[int, int] = {}
+    found: dict[int, Address] = {}
     is_at_home = host.address6 is None or slots.subnet_at(host.address6) in subnets
     if host.address6 is not None and is_at_home and (slot := slots.slot_of(host.address6, BITS)) is not None:
         found[c.OPT_IA_NA] = slot

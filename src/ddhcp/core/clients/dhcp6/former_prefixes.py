@@ -8,7 +8,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...address_set import AddressSet, Span
+from ....primitives.identifiers import Address
+from ...address_set import AddressSet, Span, addresses_between
 from ...bindings.address_space import AddressSpace
 from ...ipv6.binding import read_binding
 from ...ipv6.prefix import BITS
@@ -71,13 +72,13 @@ class FormerPrefixes(Component):
         return AddressSet(found)
 
 
-def _overlapped(slots: SlotPlan, former: AddressSet) -> set[int]:
-    found: set[int] = set()
+def _overlapped(slots: SlotPlan, former: AddressSet) -> set[Address]:
+    found: set[Address] = set()
     for run in slots.runs if former.spans else ():
         if run.length < BITS:
             shift = BITS - run.length
-            for low, high in former.within(run.base, run.address_at(run.last + 1) - 1):
+            for low, high in former.within(run.base, run.address_at(Address(run.last + 1)) - 1):
                 found.update(
-                    range(run.first + ((low - run.base) >> shift), run.first + ((high - run.base) >> shift) + 1)
+                    addresses_between(run.first + ((low - run.base) >> shift), run.first + ((high - run.base) >> shift))
                 )
     return found

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
 from ...state.component import Component, State
 from ...state.lease import LEASED
@@ -19,10 +20,10 @@ class ForwardedGrants(Component):
     def __init__(self, state: State, granting: Granting) -> None:
         super().__init__(state)
         self._granting = granting
-        self._due: Timers[int] = Timers()
-        self._details: dict[int, tuple[bytes, bytes]] = {}  # by slot: chaddr and relay_info
+        self._due: Timers[Address] = Timers()
+        self._details: dict[Address, tuple[bytes, bytes]] = {}  # by slot: chaddr and relay_info
 
-    def note(self, slot: int, chaddr: bytes, relay_info: bytes, now: float) -> None:
+    def note(self, slot: Address, chaddr: bytes, relay_info: bytes, now: float) -> None:
         """Have ``relay_info`` stored with a lease that was just acknowledged, unless it is there already."""
         lease = self._leases.at(slot)
         is_stored = self._leases.has_block(self._context.pool.index_of(slot))

@@ -7,7 +7,7 @@ from typing import Final
 
 from ....dhcp6 import Message
 from ....dhcp6.constants import OPT_DNS_SERVERS
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import BITS, Prefix
@@ -45,7 +45,7 @@ class Links6(Component):
         self._on_links: dict[str, tuple[int, ...]] = {}
         self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
         self.attached: list[ScopeNumber] = []
-        self.own_slots: list[int] = []
+        self.own_slots: list[Address] = []
         slots = self.slots
         if slots is None:
             return
@@ -93,7 +93,7 @@ class Links6(Component):
         self._relayed.add(network)
         return is_new
 
-    def note_allocated(self, slots_here: Iterable[int]) -> None:
+    def note_allocated(self, slots_here: Iterable[Address]) -> None:
         """Count subnets as served in which this node could allocate before it started."""
         slots = self.slots
         if slots is not None:
@@ -117,7 +117,9 @@ class Links6(Component):
             network = networks[0] if networks else Prefix(own[0] >> _LINK_BITS << _LINK_BITS, _LINK_BITS)
             host = next((address for address in own if address in network), link.link_local)
             folded = (host ^ host >> 16 ^ host >> 32 ^ host >> 48) & _HOST_MASK
-            found[link.name] = ClientLink(link.name, tag_of(network) & ~_HOST_MASK | folded, _STAND_IN_BITS, link.mac)
+            found[link.name] = ClientLink(
+                link.name, Address(tag_of(network) & ~_HOST_MASK | folded), _STAND_IN_BITS, link.mac
+            )
         return found
 
     def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:

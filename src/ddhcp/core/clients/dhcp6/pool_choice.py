@@ -6,7 +6,7 @@ from collections import OrderedDict
 from typing import Final
 
 from ....dhcp6 import constants as c
-from ....primitives.identifiers import ScopeNumber
+from ....primitives.identifiers import Address, ScopeNumber
 from ...ipv6.binding import read_binding
 from ...ipv6.slot_plan import SlotPlan
 from ...membership.subnet_exchange import SubnetExchange
@@ -25,7 +25,7 @@ class PoolChoice(Component):
     def __init__(self, state: State, subnet_exchange: SubnetExchange) -> None:
         super().__init__(state)
         self._subnet_exchange = subnet_exchange
-        self._slots_of: OrderedDict[bytes, dict[bytes, int]] = OrderedDict()  # by DUID, then by identity
+        self._slots_of: OrderedDict[bytes, dict[bytes, Address]] = OrderedDict()  # by DUID, then by identity
 
     @property
     def _slots(self) -> SlotPlan:
@@ -35,7 +35,7 @@ class PoolChoice(Component):
     def _scope(self, pool: int) -> ScopeNumber:
         return ScopeNumber(self._leases.plan.ipv4_scopes + pool)
 
-    def reserved(self, transaction: Transaction, association: Association) -> int | None:
+    def reserved(self, transaction: Transaction, association: Association) -> Address | None:
         """Return the slot that is reserved for an IA. Of a client's IAs it goes to its holder, else the first."""
         slot = transaction.client.reserved.get(association.ia.kind)
         if slot is None:
@@ -59,14 +59,16 @@ class PoolChoice(Component):
                 return lease
         return None
 
-    def for_slot(self, transaction: Transaction, association: Association, slot: int, reserved: int | None) -> int:
+    def for_slot(
+        self, transaction: Transaction, association: Association, slot: Address, reserved: Address | None
+    ) -> int:
         """Return the pool in which an IA asks for a slot. If that is not the slot's, the request will be refused."""
         pool = self._slots.pool_at(slot)
         pools = transaction.client.pools[association.ia.kind]
         return pool if pool in pools or slot == reserved else pools[0] if pools else 0
 
     def for_new(
-        self, transaction: Transaction, association: Association, hint: int, reserved: int | None
+        self, transaction: Transaction, association: Association, hint: Address, reserved: Address | None
     ) -> int | None:
         """Return the pool from which to offer an IA an address or prefix; None if none serves it."""
         slots, pools = self._slots, transaction.client.pools[association.ia.kind]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from ....dhcp6 import Ia, IaLease, Message
+from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
 from ...ipv6.binding import ia_chaddr, ia_identity
 from .client_policy import Client
@@ -27,7 +28,8 @@ class Association:
         self.ia = ia
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
         self.chaddr = ia_chaddr(self.identity)
-        self.slot = self.pool = self.lease_s = self.attempts = 0
+        self.slot = NO_ADDRESS
+        self.pool = self.lease_s = self.attempts = 0
         self.decided_at = math.inf
         self.withdrawn: list[IaLease] = []
         self.status: int | None = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...bindings.eligibility import RENEWING, SELECTING, Occasion, Refusal
 from ...state.component import Component, State
 from ...state.lease import ACTIVE, LEASED, OFFERED, Lease, is_taken
@@ -47,15 +48,17 @@ class AckNakDecider(Component):
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         return lease is not None and lease.address == exchange.request.requested_address and self._context.has_partner
 
-    def implied_address(self, exchange: Exchange, now: float) -> int:
+    def implied_address(self, exchange: Exchange, now: float) -> Address:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and lease.state in ACTIVE:
             return lease.address
         self._replies.ignore(exchange.request, exchange.link, "request-without-address", now)
-        return 0
+        return NO_ADDRESS
 
-    def refuse_misfit(self, exchange: Exchange, address: int, occasion: Occasion, refusal: Refusal, now: float) -> None:
+    def refuse_misfit(
+        self, exchange: Exchange, address: Address, occasion: Occasion, refusal: Refusal, now: float
+    ) -> None:
         """Answer a request for an address that the configuration does not let the client have.
 
         Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
@@ -72,7 +75,7 @@ class AckNakDecider(Component):
         self._context.count_for(address, "unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
-    def _has_record(self, exchange: Exchange, address: int) -> bool:
+    def _has_record(self, exchange: Exchange, address: Address) -> bool:
         """Return whether the client had ``address``, or has another lease, and ``address`` is ours to lease."""
         if exchange.owns(self._leases.at(address)):
             return True
@@ -80,7 +83,7 @@ class AckNakDecider(Component):
         is_in_range = address in exchange.policy.network and self._leases.plan.is_in_ranges(address)
         return is_in_range and lease is not None and lease.state is LEASED
 
-    def refuse(self, exchange: Exchange, address: int, refusal: Refusal, now: float, retry: Callback) -> None:
+    def refuse(self, exchange: Exchange, address: Address, refusal: Refusal, now: float, retry: Callback) -> None:
         """Answer a request for an address of this node that the client may not have now; ``retry`` follows a probe."""
         if not self._is_admitted(exchange, address, self._leases.at(address), now):
             return
@@ -94,7 +97,7 @@ class AckNakDecider(Component):
         else:
             self._replies.nak(exchange, refusal.value, address, now)
 
-    def grant(self, exchange: Exchange, address: int, now: float) -> None:
+    def grant(self, exchange: Exchange, address: Address, now: float) -> None:
         """Lease an address that the client may have, and acknowledge it."""
         holder = self._leases.at(address)
         if holder is not None and holder.state is OFFERED and exchange.owns(self._leases.last_client(address)):
@@ -112,7 +115,7 @@ class AckNakDecider(Component):
         if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
-    def _is_admitted(self, exchange: Exchange, address: int, holder: Lease | None, now: float) -> bool:
+    def _is_admitted(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
         """Apply the rate limit, except for a bound address and for a client that renews its last one."""
         if holder is not None and (is_taken(holder.state) or (exchange.request.ciaddr and exchange.owns(holder))):
             return True

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ....dhcp import constants as c
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED
@@ -60,9 +61,8 @@ class DiscoverHandler(Component):
                 return
         has_local_lease = lease is not None and lease.state in ASSIGNED
         if not has_local_lease and self._awaits_adoption(exchange, now):
-            self._decisions.note(
-                exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", exchange.request.requested_address or 0
-            )
+            requested = exchange.request.requested_address or NO_ADDRESS
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", requested)
             return
         if hint and lease is None and self._wishes.await_claim(exchange, hint, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "claiming", hint)
@@ -70,9 +70,8 @@ class DiscoverHandler(Component):
         if not has_local_lease and self._lookup.find_lease(
             exchange.request, exchange.link, exchange.key, exchange.policy.scope, now
         ):
-            self._decisions.note(
-                exchange.chaddr, now, "DISCOVER", "asking", "other-node", exchange.request.requested_address or 0
-            )
+            requested = exchange.request.requested_address or NO_ADDRESS
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", requested)
             return
         self._offers.offer_own(exchange, now)
 
@@ -84,7 +83,7 @@ class DiscoverHandler(Component):
                 return True
         return False
 
-    def on_lookup_result(self, exchange: Exchange, address: int | None, now: float) -> None:
+    def on_lookup_result(self, exchange: Exchange, address: Address | None, now: float) -> None:
         """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
         if self._context.stopping:
             return

@@ -7,6 +7,7 @@ from typing import Final
 
 from ....dhcp import MIN_REPLY, Message, hardware_identity
 from ....dhcp import constants as c
+from ....primitives.identifiers import Address
 from ...authority.authority import Authority
 from ...bindings.eligibility import SAME_GRANT_S
 from ...effects import SendDhcp
@@ -57,7 +58,7 @@ class LeaseQueryHandler(Component):
         payload = reply.encode(min_size=MIN_REPLY)
         context.effects.append(SendDhcp(link.name, payload, link.address, query.giaddr, c.SERVER_PORT, None))
 
-    def _is_serving(self, address: int, now: float) -> bool:
+    def _is_serving(self, address: Address, now: float) -> bool:
         return self._authority.state(self._context.pool.index_of(address), now).is_serving
 
     def _leases_of(self, query: Message) -> list[Lease]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....primitives.identifiers import NO_ADDRESS
 from ....swarm import Surrender
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
@@ -65,7 +66,7 @@ class ReleaseDeclineHandler(Component):
 
     def _decline(self, exchange: Exchange, now: float) -> None:
         request = exchange.request
-        address = request.requested_address or 0
+        address = request.requested_address or NO_ADDRESS
         if address not in self._context.pool or self._policies.names_other_server(request, exchange.policy):
             self._replies.ignore(request, exchange.link, "decline-of-no-lease", now, address)
             return

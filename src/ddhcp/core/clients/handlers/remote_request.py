@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....primitives.identifiers import NodeIdentity
+from ....primitives.identifiers import Address, NodeIdentity
 from ...ownership.ownership import Ownership
 from ...roaming.request_forwarding import Forwarding
 from ...state.blocks import BlockState
@@ -36,7 +36,7 @@ class RemoteRequests(Component):
         self._replies = replies
         self._wishes = wishes
 
-    def forward(self, exchange: Exchange, address: int, owner: NodeIdentity, now: float) -> None:
+    def forward(self, exchange: Exchange, address: Address, owner: NodeIdentity, now: float) -> None:
         """Ask the peer ``owner`` whether the client may have ``address``."""
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
@@ -44,7 +44,7 @@ class RemoteRequests(Component):
                 exchange.request, exchange.link, address, self._committer.lease_time_s(exchange, address), owner, now
             )
 
-    def find_owner(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
+    def find_owner(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
         index, lease_s = (
             self._context.pool.index_of(address),
@@ -63,13 +63,13 @@ class RemoteRequests(Component):
         else:
             self._without_owner(exchange, address, now)
 
-    def _awaits_claim(self, exchange: Exchange, address: int, now: float) -> bool:
+    def _awaits_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
         is_waiting = self._admission.check_rate(exchange, "", now) and self._wishes.await_claim(exchange, address, now)
         if is_waiting:
             self._decisions.note(exchange.chaddr, now, "REQUEST", "waiting", "claiming", address)
         return is_waiting
 
-    def _without_owner(self, exchange: Exchange, address: int, now: float) -> None:
+    def _without_owner(self, exchange: Exchange, address: Address, now: float) -> None:
         """Claim the block, send a NAK or stay silent when no node is known to own the requested address."""
         index = self._context.pool.index_of(address)
         is_authoritative = self._context.config.policy.authoritative

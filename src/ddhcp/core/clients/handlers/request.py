@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from ....primitives.identifiers import NO_ADDRESS, Address
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
 from ...bindings.eligibility import REBINDING, REBOOTING, RENEWING, SELECTING, Eligibility, Occasion, Refusal
@@ -47,13 +48,13 @@ class RequestHandler(Component):
         if is_selecting:
             if not self._ack_nak.is_selected(exchange, now):
                 return
-            request.ciaddr = 0  # must be zero in this state, but some clients fill it in
+            request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
         if not address:
             address, is_selecting = self._ack_nak.implied_address(exchange, now), False
         if address:
             self._check(address, SELECTING if is_selecting else _occasion(exchange), exchange, now)
 
-    def _check(self, address: int, occasion: Occasion, exchange: Exchange, now: float) -> None:
+    def _check(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         """Move the client if another address is reserved for it, else decide about ``address``."""
         reserved = exchange.policy.reserved
         if (
@@ -68,7 +69,7 @@ class RequestHandler(Component):
                 return
         self._decide(address, occasion, exchange, now)
 
-    def _decide(self, address: int, occasion: Occasion, exchange: Exchange, now: float) -> None:
+    def _decide(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
         elif self._context.has_partner and self._leases.plan.scope_at(address) == exchange.scope:
@@ -84,7 +85,7 @@ class RequestHandler(Component):
             retry = self._exchanges.continuation(exchange, partial(self._decide, address, occasion))
             self._ack_nak.refuse(exchange, address, refusal, now, retry)
 
-    def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
+    def _route(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
         index, owner = self._context.pool.index_of(address), self._authority.node_for(address, now)
         if self._authority.state(index, now) is SETTLING:

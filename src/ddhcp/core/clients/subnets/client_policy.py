@@ -9,7 +9,7 @@ from typing import Final
 
 from ....dhcp import Message, OptionSet, option_name, suboptions
 from ....dhcp import constants as c
-from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...events import ClientLink
 from ...policy import (
     DEFAULT_MIN_LEASE_S,
@@ -67,7 +67,7 @@ class ClientPolicy:
     v6only: bool
     domain: str
     reservation: Reservation | None
-    reserved: int | None
+    reserved: Address | None
     denied: str
     t1_s: int
     t2_s: int
@@ -219,7 +219,7 @@ class PolicyResolver(Component):
             policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
         return policy
 
-    def _reserved(self, host: int | None, network: ScopeNumber) -> int | None:
+    def _reserved(self, host: int | None, network: ScopeNumber) -> Address | None:
         """Return the reserved address of a host, if it is in this subnet."""
         address = self._policy.reservations[host].address if host is not None else None
         return address if address is not None and self._plan.network_at(address) == network else None
@@ -244,7 +244,7 @@ class PolicyResolver(Component):
                 found.append(NetworkView(link.name, str(network), self._options(link, scope, network)))
         return found
 
-    def _is_in_subnet_of(self, address: int, scope: ScopeNumber) -> bool:
+    def _is_in_subnet_of(self, address: Address, scope: ScopeNumber) -> bool:
         """Return whether an address is in a scope or in another of its subnet, such as a class's range."""
         found, scopes = self._plan.scope_at(address), self._plan.scopes
         return found is not None and scopes[found].network == scopes[scope].network

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from ....dhcp import constants as c
 from ....dhcp import default_gateway, routes_through
+from ....primitives.identifiers import Address
 from ...events import ClientLink
 from ...policy import Network, Subnet
 from ...views import GivenOption
@@ -73,7 +74,7 @@ def _mask(network: Network) -> bytes:
     return _bytes([0xFFFFFFFF << (32 - network.prefix_len) & 0xFFFFFFFF])
 
 
-def own_address(link: ClientLink, network: Network) -> int:
+def own_address(link: ClientLink, network: Network) -> Address:
     """Return this node's address in ``network``, else the link's primary address."""
     return next((address for address, _ in link.addresses if address in network), link.address)
 
@@ -109,9 +110,9 @@ def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool
     return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this node uses itself") if servers else None
 
 
-def addresses_in(value: bytes) -> list[int]:
+def addresses_in(value: bytes) -> list[Address]:
     """Decode an option value as a list of IPv4 addresses."""
-    return [int.from_bytes(value[at : at + 4], "big") for at in range(0, len(value) - 3, 4)]
+    return [Address(int.from_bytes(value[at : at + 4], "big")) for at in range(0, len(value) - 3, 4)]
 
 
 def _bytes(addresses: Iterable[int]) -> bytes:

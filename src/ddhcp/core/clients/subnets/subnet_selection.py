@@ -7,7 +7,7 @@ from typing import Final
 
 from ....dhcp import Message, binding_identity
 from ....dhcp import constants as c
-from ....primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...address_set import AddressSet
 from ...events import ClientLink
 from ...policy import Network, Policy, network_of
@@ -18,7 +18,7 @@ from ..classification.client_classes import Classifier
 
 UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no client network
 MAX_NETWORKS: Final = 1024  # networks of client links that act as subnets without being configured
-_LINK_LOCAL: Final = Network(0xA9FE0000, 16)  # RFC 3927 1.6: never assigned by DHCP
+_LINK_LOCAL: Final = Network(Address(0xA9FE0000), 16)  # RFC 3927 1.6: never assigned by DHCP
 
 
 class SubnetSelector(Component):
@@ -80,14 +80,14 @@ class SubnetSelector(Component):
             for address, prefix_len in link.addresses
         )
 
-    def accepts_relay(self, giaddr: int) -> bool:
+    def accepts_relay(self, giaddr: Address) -> bool:
         """Return whether a relay agent is configured."""
         if giaddr not in self._relays:
             return False
         network = self._plan.network_of(self._plan.scope_at(giaddr) or HOME_SCOPE)
         return network.prefix_len >= UNNUMBERED or giaddr not in (network.prefix, network.last)
 
-    def _behind(self, giaddr: int) -> tuple[ScopeNumber, ...]:
+    def _behind(self, giaddr: Address) -> tuple[ScopeNumber, ...]:
         found: list[ScopeNumber] = []
         for bits, subnets in self._by_relay.items():
             found += subnets.get(giaddr >> bits << bits, ())
@@ -102,7 +102,7 @@ class SubnetSelector(Component):
         """Return the subnets in which this node can have clients now."""
         return frozenset([*self._local, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
 
-    def scopes_near(self, link: str, giaddr: int) -> list[ScopeNumber]:
+    def scopes_near(self, link: str, giaddr: Address) -> list[ScopeNumber]:
         """Return the scopes of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
@@ -132,7 +132,7 @@ class SubnetSelector(Component):
         return self.on_links[link.name]
 
     def scope(
-        self, request: Message, networks: tuple[ScopeNumber, ...], memberships: int, reserved: int | None
+        self, request: Message, networks: tuple[ScopeNumber, ...], memberships: int, reserved: Address | None
     ) -> ScopeNumber | None:
         """Return the scope to allocate a client's address from, or None. ``reserved``: its reserved address."""
         plan = self._plan

@@ -17,6 +17,7 @@ from ....core.ipv6.prefix import BITS, Prefix
 from ....core.policy import Reservation
 from ....core.state.blocks import BlockState
 from ....core.state.decision_log import Decision
+from ....primitives.identifiers import Address
 from ..arguments import Answer, RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
 from ..health import listed
@@ -90,7 +91,7 @@ class Explainer:
                     return f"{wanted} is not one of the /{pool.length} prefixes that are delegated from {pool.prefix}."
         return f"{wanted} is no address or delegated prefix of this node's IPv6 subnets; see `ddhcpctl subnets`."
 
-    def _management(self, slot: int, now: float, *, is_bound: bool) -> list[str]:
+    def _management(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
         """Say which node answers for a slot."""
         block = self._node.inspect.block_at(slot, now)
         if block is not None and block.state == BlockState.CLAIMED:

@@ -22,6 +22,7 @@ from ....core.policy import Policy
 from ....core.pool import FIRST_SLOT
 from ....core.records import StoredLease
 from ....core.state.timers import Timers
+from ....primitives.identifiers import Address
 from ...logs.event_log import EventLog
 from ..interfaces import Interface
 from .route_table import Destination, Hop, RouteTable
@@ -43,7 +44,7 @@ class PrefixRoutes:
     def __init__(
         self,
         table: RouteTable,
-        lease_at: Callable[[int], StoredLease | None],
+        lease_at: Callable[[Address], StoredLease | None],
         policy: Callable[[], Policy],
         log: EventLog,
     ) -> None:

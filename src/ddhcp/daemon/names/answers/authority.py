@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from ....core import Node
+from ....primitives.identifiers import Address
 from ..domains import Domains
 from ..messages import ServerName
 from .zones import Authority
@@ -13,7 +14,7 @@ from .zones import Authority
 
 def served_networks(node: Node, own: ServerName) -> list[IPv4Network | IPv6Network]:
     """Return the subnets and the client link networks of a node. Runs on the event loop."""
-    on_links = (node.subnets.network_at(int(address)) for address in own.addresses if address.version == 4)
+    on_links = (node.subnets.network_at(Address(int(address))) for address in own.addresses if address.version == 4)
     in_ipv4 = dict.fromkeys([*node.subnets.networks(), *filter(None, on_links)])
     in_ipv6 = (IPv6Network((each.network.first, each.network.length)) for each in node.config.policy.subnets6)
     return [*(IPv4Network((each.prefix, each.prefix_len)) for each in in_ipv4), *in_ipv6]
