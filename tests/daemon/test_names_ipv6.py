@@ -46,7 +46,7 @@ class Names:
     def __init__(self, lan: Lan6, number: int) -> None:
         self.lan, node = lan, lan.nodes[number]
         self.sent: list[e.SendMemo] = []
-        leases = LocalLeases(node, HostNames(node.reservations()).configured, lambda: lan.now)
+        leases = LocalLeases(node, HostNames(node.config.policy.hosts).configured, lambda: lan.now)
         self.exchange = NameExchange(node, leases, self.sent.append, lambda: True)
         self.collector = NameCollector(
             node, self.exchange, lambda work: work(), default_domain="lan", first_use_path=None

@@ -48,6 +48,7 @@ def test_newer_records_are_stored_under_keys_that_the_release_keeps_and_ignores(
     cluster = Cluster()
     restart(cluster, 0, tmp_path / "store")
     cluster.run(0, "config-set", values={"history": "30d", "lease-time": 99})
+    restart(cluster, 0, tmp_path / "store")  # which leaves one snapshot
     keys = [json.loads(line)[0] for line in zlib.decompress((tmp_path / "store.config").read_bytes()).split(b"\n")[1:]]
     assert len(keys) == 3
     assert [key for key in keys if not key.startswith("conflict ")] == ["dhcp.lease-time"]

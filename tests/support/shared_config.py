@@ -18,7 +18,7 @@ from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import Settings
 
 
-def _run_inline(work: Callable[[], Any]) -> Deferred[Any]:
+def run_inline(work: Callable[[], Any]) -> Deferred[Any]:
     try:
         return settled(work())
     except (ValueError, StartError) as error:
@@ -37,5 +37,5 @@ def config_manager(node: Node, feed: Callable[[e.Event], None], store: Path | No
 
     view = node.view()
     manager = unstarted_manager(str(IPv4Network((view.prefix, view.prefix_len))), store)
-    manager.start(Runtime(node, _run_inline, activate, lambda *_: None))
+    manager.start(Runtime(node, run_inline, activate, lambda *_: None))
     return manager

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING
 
 from ..primitives.identifiers import Address
-from .address_set import Span
+from .address_set import AddressSet, Span
 from .errors import ConfigError
+from .host_table import HostTable, host_table
 from .ipv6.prefix import BITS, Prefix, Range6, address_text
 from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
 
@@ -35,6 +36,7 @@ _ETHERNET = b"\1"  # hardware type prefix of a client identifier that merely rep
 _DUID_AT = 5  # in a client identifier of type 255, after the IAID (RFC 4361 6.1)
 _BOOT_FILE_MAX = 254  # option 67 with the NUL that firmware wants
 _SERVER_NAME_MAX = 254
+_HOST_ADDRESSES = AddressSet([(x << 24, x << 24 | 0xFFFFFF) for x in range(256) if is_host_address(x << 24)])
 OWN_OPTIONS = frozenset((0, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 61, 82, 255))
 OWN_OPTIONS6 = frozenset((1, 2, 3, 4, 5, 6, 8, 9, 11, 12, 13, 14, 18, 19, 20, 25, 26, 39))
 
@@ -170,6 +172,9 @@ class Profile:
             raise ConfigError(f"IPv6-only wait {self.v6only_wait_s} s does not fit option 108")
 
 
+_NO_PROFILE = Profile()
+
+
 @dataclass(frozen=True, slots=True)
 class Reservation:
     """A host reservation.
@@ -191,7 +196,7 @@ class Reservation:
     hostnames: tuple[bytes, ...] = ()
     address: Address | None = None
     hostname: bytes = b""
-    profile: Profile = field(default_factory=Profile)
+    profile: Profile = field(default_factory=Profile, hash=False)
     deny: bool = False
     name: str = ""
     is_shared: bool = False
@@ -227,6 +232,15 @@ class Reservation:
         if not self.circuit_ids and not self.remote_ids:
             return []
         return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it only gives MAC addresses an IPv4 address or a name, as most do."""
+        return not (
+            self.client_ids or self.duids or self.hostnames or self.circuit_ids or self.remote_ids or self.classes
+            or self.subnets or self.subnets6 or self.address6 is not None or self.prefix6 is not None
+            or self.profile != _NO_PROFILE
+        )  # fmt: skip
 
     def fingerprint(self) -> bytes:
         """Return the reservation's address and identifiers in a canonical form, for comparison between nodes."""
@@ -359,11 +373,7 @@ class Subnet:
     def __post_init__(self) -> None:
         if not self.name:
             object.__setattr__(self, "name", str(self.network))
-        for each in self.ranges:
-            if each.first not in self.network or each.last not in self.network:
-                raise ConfigError(f"subnet {self.name}: range {each} is not inside {self.network}")
-        if self.ranges and not self.is_dynamic:
-            raise ConfigError(f"subnet {self.name}: reservations-only excludes ranges; remove one of them")
+        _check_ranges(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -399,11 +409,16 @@ class Subnet6:
     def __post_init__(self) -> None:
         if not self.name:
             object.__setattr__(self, "name", str(self.network))
-        for each in self.ranges:
-            if each.first not in self.network or each.last not in self.network:
-                raise ConfigError(f"subnet {self.name}: range {each} is not inside {self.network}")
-        if self.ranges and not self.is_dynamic:
-            raise ConfigError(f"subnet {self.name}: reservations-only excludes ranges; remove one of them")
+        _check_ranges(self)
+
+
+def _check_ranges(subnet: Subnet | Subnet6) -> None:
+    ranges: Sequence[AddressRange | Range6] = subnet.ranges
+    for each in ranges:
+        if each.first not in subnet.network or each.last not in subnet.network:
+            raise ConfigError(f"subnet {subnet.name}: range {each} is not inside {subnet.network}")
+    if ranges and not subnet.is_dynamic:
+        raise ConfigError(f"subnet {subnet.name}: reservations-only excludes ranges; remove one of them")
 
 
 @dataclass(frozen=True, slots=True)
@@ -479,6 +494,7 @@ class Policy:
     ``ranges``: the dynamic addresses of networks that have no ranges of their own.
     ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
     ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
+    ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -502,6 +518,7 @@ class Policy:
     trusts_option_82: bool = False
     subnets6: tuple[Subnet6, ...] = ()
     relays6: tuple[Prefix, ...] = ()
+    hosts: HostTable = field(default_factory=HostTable, repr=False, compare=False)
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -521,6 +538,8 @@ class Policy:
         for each6 in self.subnets6:
             names6 = [*each6.only, *(name for pool in each6.prefix_pools for name in pool.only)]
             _require_known(f"subnet {each6.name}", names6, known)
+        if self.hosts.reservations is not self.reservations:
+            object.__setattr__(self, "hosts", host_table(self.reservations))
         self._check_reservations(known)
         object.__setattr__(self, "slots", self._lay_out() if self.subnets6 else None)
 
@@ -530,10 +549,10 @@ class Policy:
         return SlotPlan(self)
 
     def _check_reservations(self, known_classes: Set[str]) -> None:
-        hosts = self.reservations
-        for host in hosts:
+        for host in self.hosts.special:
             if host.classes:
                 _require_known(f"host {host.name}", host.classes, known_classes)
+        hosts = self.hosts.rivals
         addresses = [host.address for host in hosts if host.address is not None]
         if len(set(addresses)) < len(addresses):
             _require_unique("reserved address", map(dotted, addresses))
@@ -573,15 +592,14 @@ class Policy:
         has_relays6 = bool(self.relays6) or any(subnet.relays for subnet in self.subnets6)
         return has_relays6 or bool(self.relays) or any(subnet.relays for subnet in self.subnets)
 
-    def spans(self) -> list[Span]:
-        """Return the addresses of all subnets and reservations."""
-        reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
-        return [*(subnet.network.span for subnet in self.subnets), *reserved]
+    def spans(self, known: Iterable[Span] = ()) -> list[Span]:
+        """Return the addresses of all subnets, and of the reservations outside them and outside ``known``."""
+        subnets = [subnet.network.span for subnet in self.subnets]
+        return [*subnets, *((x, x) for x in self.hosts.addresses_outside(AddressSet([*subnets, *known])))]
 
     def reserved_addresses(self) -> list[Address]:
         """Return the reserved IPv4 addresses and slots."""
-        found = [host.address for host in self.reservations if host.address is not None]
-        return found if self.slots is None else [*found, *self.slots.reserved]
+        return [*self.hosts.addresses, *(() if self.slots is None else self.slots.reserved)]
 
     def slot_spans(self) -> tuple[Span, ...]:
         """Return the slots of all IPv6 ranges, prefix pools and reservations."""
@@ -606,7 +624,8 @@ class Policy:
                 return self.subnets[at].network
             return min((x for x in others if address in x), key=lambda x: x.prefix_len, default=None)
 
-        for number, host in enumerate(self.reservations):
+        may_misfit = links is not None or bool(self.hosts.addresses_outside(_HOST_ADDRESSES))
+        for number, host in enumerate(self.reservations if may_misfit else ()):
             if host.address is None:
                 continue
             network, reason = network_at(host.address) if links is not None else None, ""

@@ -146,7 +146,7 @@ def _has_only_ipv6(settings: Settings, config: NodeConfig) -> bool:
     if schema.expects_ipv4(settings) or _has_relays(config.policy):
         return False
     has_options = any(config.options.get(code) for code in (OPT_ROUTER, OPT_DNS))
-    return not has_options and all(host.address is None for host in config.policy.reservations)
+    return not has_options and not config.policy.hosts.addresses
 
 
 def _client_networks(
@@ -180,7 +180,7 @@ def node_config(
     raise_problems(settings, pool_problems(settings, policy, pool, links))
     try:
         return NodeConfig(
-            pool=pool.including(policy.spans()),
+            pool=pool.including(policy.spans(pool.spans)),
             block_timeout_s=settings[schema.BLOCK_TIMEOUT],
             tentative_timeout_s=settings[schema.TENTATIVE_TIMEOUT],
             spare_leases=settings[schema.SPARE_LEASES],

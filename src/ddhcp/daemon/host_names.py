@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from operator import attrgetter
 
 from ..core.clients.classification.reservations import ReservationIndex
+from ..core.host_table import HostTable
 from ..core.ipv6.binding import read_binding
-from ..core.policy import Reservation
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
 from ..dhcp import Message
@@ -18,12 +18,10 @@ _DUID_PREFIX = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1
 class HostNames:
     """Maps leases to host names, matching reservations as the server does."""
 
-    def __init__(self, reservations: Sequence[Reservation]) -> None:
-        self._reservations = reservations
-        gives_names = any(each.hostname for each in reservations)
-        self._hosts = ReservationIndex(reservations) if gives_names else None
-        self._by_address = {each.address: each for each in reservations if each.address is not None}
-        self._by_address6 = {each.address6: each for each in reservations if each.address6 is not None}
+    def __init__(self, hosts: HostTable) -> None:
+        self._hosts = ReservationIndex(hosts) if any(map(attrgetter("hostname"), hosts.reservations)) else None
+        self._by_address = hosts.by_address
+        self._by_address6 = {each.address6: each for each in hosts.special if each.address6 is not None}
 
     @property
     def has_any(self) -> bool:
@@ -42,8 +40,8 @@ class HostNames:
         options = {c.OPT_HOSTNAME: lease.hostname}
         if lease.identity[:1] == b"\0":
             options[c.OPT_CLIENT_ID] = lease.identity[1:]
-        number = self._hosts.of(Message(chaddr=lease.chaddr, options=options))
-        return self._reservations[number].hostname if number is not None else b""
+        host = self._hosts.of(Message(chaddr=lease.chaddr, options=options))
+        return host.hostname if host is not None else b""
 
     def _configured6(self, hosts: ReservationIndex, lease: StoredLease) -> bytes:
         binding = read_binding(lease.identity, lease.relay_info)
@@ -53,8 +51,8 @@ class HostNames:
                 return host.hostname
         options = {c.OPT_HOSTNAME: lease.hostname, c.OPT_CLIENT_ID: _DUID_PREFIX + binding.duid}
         port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
-        number = hosts.of(Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), relay=port)
-        return self._reservations[number].hostname if number is not None else b""
+        host = hosts.of(Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), relay=port)
+        return host.hostname if host is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:
         """Return the host name of a lease's client: the reserved one, else the one that it sent, else b""."""

@@ -118,7 +118,8 @@ def _run(
     open_http = _http(settings)
     # Default paths follow the invoking user, even with --user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
-    shared = ConfigManager(settings, ConfigFile(store), _config_builder(settings, config))
+    shared_file = ConfigFile(store)
+    shared = ConfigManager(settings, shared_file, _config_builder(settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
@@ -131,6 +132,7 @@ def _run(
             drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
         reloader = _reloader(invocation, settings, shared)
         loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
+        stack.callback(shared_file.close)
         stack.callback(loop.close)
         if store is not None and not settings[schema.STORE_PATH]:
             link_legacy_store(store, _store_name(settings))

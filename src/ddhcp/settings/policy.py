@@ -33,18 +33,21 @@ _IN_IPV6: dict[Setting[object], str] = {
 
 
 class _BuiltReservations:
-    """Keeps the reservations of the last policy, so that a change to one of thousands builds only that one.
+    """Keeps the reservations of recent policies, so that a change beside thousands of them builds none again.
 
     An unchanged entry has the same ``values`` object. Threads may overlap: a lost round only costs time.
     """
 
     def __init__(self) -> None:
         self._by_id: dict[int, tuple[object, core.Reservation]] = {}  # holding the values keeps their id in use
+        self._most = 0  # in one policy; others have only a few, to check a change
 
-    def next_round(self) -> Callable[[Entry], core.Reservation]:
-        """Return the function that builds the reservations of one policy."""
-        earlier = self._by_id
-        current = self._by_id = {}
+    def next_round(self, count: int) -> Callable[[Entry], core.Reservation]:
+        """Return the function that builds the ``count`` reservations of one policy."""
+        earlier = current = self._by_id
+        if 2 * count >= self._most or len(earlier) > 2 * self._most:
+            current = self._by_id = {}
+            self._most = count
 
         def build(entry: Entry) -> core.Reservation:
             built = current[id(entry.values)] = earlier.get(id(entry.values)) or (entry.values, _reservation(entry))
@@ -114,7 +117,7 @@ def _read(settings: Settings) -> _Result:
                 problems.append(Problem(str(error), entry.place))
         return tuple(made)
 
-    reservations = all_of(dhcp.RESERVATION, _BUILT.next_round())
+    reservations = all_of(dhcp.RESERVATION, _BUILT.next_round(len(settings.all_of(dhcp.RESERVATION))))
     assigned = {name for host in reservations for name in host.classes}
     classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
     subnets = all_of(dhcp.SUBNET, lambda entry: _subnet6(entry, settings) if _is_ipv6(entry) else _subnet(entry))

@@ -27,7 +27,7 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
     }
     problems = list(_routers_outside(settings, in_file, networks, dhcp.GLOBAL_OPTIONS.place))
     for entries in dhcp.ENTRIES:
-        for entry in settings.all_of(entries):
+        for entry in settings.having(entries, dhcp.OWN_OPTIONS):
             options = entry.get(dhcp.OWN_OPTIONS)
             if not _GATEWAYS.keys().isdisjoint(options):
                 subnet, address = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.HOST_ADDRESS)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import compress, repeat
+from operator import attrgetter, contains
 from typing import Generic, TypeVar, cast
 
 from .value_types import BadValue, ValueType
@@ -118,6 +120,11 @@ class Settings:
     def all_of(self, entries: Entries) -> tuple[Entry, ...]:
         """Return all configured reservations, classes or subnets, in file order."""
         return self.entries.get(entries.name, ())
+
+    def having(self, entries: Entries, setting: Setting[object]) -> list[Entry]:
+        """Return those of :meth:`all_of` that set ``setting``. No Python code runs for the others."""
+        found = self.all_of(entries)
+        return list(compress(found, map(contains, map(attrgetter("values"), found), repeat(setting.name))))
 
     def is_given(self, setting: Setting[T]) -> bool:
         """Return whether ``setting`` was set explicitly."""

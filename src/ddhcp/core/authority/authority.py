@@ -248,10 +248,10 @@ class Authority(Component):
 
     def note_reservations(self, old: Policy, new: Policy, now: float) -> None:
         """Record when addresses were reserved, as peers that are cut off may still lease them."""
-        before, after = set(old.reserved_addresses()), new.reserved_addresses()
-        self._reserved_at = {
-            x: self._reserved_at.get(x, now) for x in after if x not in before or x in self._reserved_at
-        }
+        before, after = set(old.reserved_addresses()), set(new.reserved_addresses())
+        for address in before - after:
+            self._reserved_at.pop(address, None)
+        self._reserved_at.update(dict.fromkeys(after - before, now))
 
     def _is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""

@@ -28,7 +28,7 @@ class AddressSpace(Component):
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
         context, config = self._context, self._context.config
         own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
-        configured = [*config.pool.spans, *config.policy.spans(), *config.policy.slot_spans()]
+        configured = [*config.pool.spans, *config.policy.spans(config.pool.spans), *config.policy.slot_spans()]
         context.pool = context.pool.including([*configured, *own])
         self._ownership.follow_pool()
         prefix = Network(config.pool.prefix, config.pool.prefix_len)

@@ -118,10 +118,7 @@ def note_plan_digests(peer: Peer, ours: bytes, theirs: bytes) -> bool:
 
 def plan_digest(policy: Policy) -> bytes:
     """Hash reservations, subnets and ranges as version 0.2 does. Options, names, relays and order are ignored."""
-    digest = blake2b(digest_size=PLAN_SIZE)
-    hosts = {host.address: host for host in policy.reservations if host.address is not None and not host.is_shared}
-    for address in sorted(hosts):
-        digest.update(hosts[address].fingerprint())
+    digest = blake2b(policy.hosts.local.fingerprints, digest_size=PLAN_SIZE)
     for subnet in sorted(policy.subnets, key=lambda each: each.network.prefix):
         digest.update(repr((str(subnet.network), sorted(map(str, subnet.ranges)))).encode())
     for ranges in sorted(sorted(map(str, each.ranges)) for each in policy.classes if each.ranges):

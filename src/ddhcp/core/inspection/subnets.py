@@ -84,8 +84,9 @@ class SubnetInspection(Component):
 
     def views(self, now: float) -> list[SubnetView]:
         """Describe each subnet, in the order of their addresses."""
-        hosts = self._context.config.policy.reservations
-        reserved = Counter([self._leases.plan.network_at(host.address) for host in hosts if host.address is not None])
+        reserved: Counter[int] = Counter()
+        for first, last, network in self._leases.plan.network_spans():
+            reserved[network] += self._context.config.policy.hosts.count(first, last)
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
         return [self._view(usage, reserved[usage.scope]) for usage in ordered]
 

@@ -149,7 +149,7 @@ class SlotPlan:
             for number, ranges in by_subnet.items():
                 pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
                 runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool, _OF_CLASS)]
-        fixed = [host.prefix6 for host in policy.reservations if host.prefix6 is not None]
+        fixed = [host.prefix6 for host in policy.hosts.special if host.prefix6 is not None]
         for number, subnet in enumerate(self.subnets):
             pool = self._add_pool(Pool6(number, BITS, subnet.only))
             whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
@@ -170,7 +170,7 @@ class SlotPlan:
     def _reserved_runs(self, policy: Policy) -> list[Run]:
         """Note all reservations, and return the runs of those outside the pools."""
         runs: list[Run] = []
-        for host in policy.reservations:
+        for host in policy.hosts.special:
             wanted: list[tuple[int, int, int]] = []
             if host.address6 is not None and (number := self.subnet_at(host.address6)) is not None:
                 pool = next(x for x in self.pools_of[number] if not self.pools[x].is_class_range)

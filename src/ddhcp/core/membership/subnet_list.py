@@ -60,14 +60,10 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
         if entry.is_configured or entry.is_served:
             entry.lease_time_s = (subnet.profile.lease_time_s if subnet is not None else None) or lease_time_s
     beside: list[SubnetEntry] = []
-    for host in policy.reservations:
-        at = plan.network_at(host.address) if host.address is not None else None
-        if at is None or host.address is None:
-            continue
-        if not host.is_shared:
-            entries[at].reservations ^= zlib.crc32(host.fingerprint())
-        if host.address not in plan.network_of(at):
-            beside.append(SubnetEntry(host.address, 32, at in served))
+    for first, last, at in plan.network_spans():
+        entries[at].reservations ^= policy.hosts.local.checksum(first, last)
+        for low, high in AddressSet([plan.network_of(at).span]).gaps(first, last):
+            beside += [SubnetEntry(address, 32, at in served) for address in policy.hosts.addresses_in(low, high)]
     ordered = sorted([*entries.values(), *beside], key=lambda entry: (entry.prefix, entry.prefix_len))
     found = SubnetList([*ordered, *_ipv6_entries(plan, served, lease_time_s)], plan.pool.block_size)
     found.names = {tag_of(subnet.network): str(subnet.network) for subnet in policy.subnets6}

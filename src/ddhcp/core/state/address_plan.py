@@ -11,11 +11,11 @@ from ...dhcp.constants import OPT_ROUTER
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
+from ..host_table import is_edge
 from ..ipv6.binding import leased_field
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import FIRST_SLOT, Pool
 
-_BYTE: Final = 0xFF
 _HOST: Final = 32  # prefix length of a single address
 
 
@@ -52,14 +52,14 @@ class AddressPlan:
         self.prefix = prefix or Network(pool.prefix, pool.prefix_len)
         self._policy = policy
         self._skips_edges = pool.block_size > 1  # old clients refuse addresses that end in .0 or .255
-        self._reserved = {r.address: r for r in policy.reservations if r.address is not None}
         self.slots = policy.slots
-        if self.slots is not None:
-            self._reserved.update(self.slots.reserved)
+        reserved_slots = {} if self.slots is None else self.slots.reserved
+        self._reserved = policy.hosts.by_address | reserved_slots if reserved_slots else policy.hosts.by_address
         self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
-        self._excepted: dict[BlockIndex, list[Address]] = {}  # the addresses of both, by block
-        for address in sorted({*self._reserved, *self._infrastructure}):
-            self._excepted.setdefault(pool.index_of(address), []).append(address)
+        self._excepted: dict[BlockIndex, list[Address]] = {}  # these and the reserved slots, by block
+        for address in sorted({*reserved_slots, *self._infrastructure}):
+            if address not in policy.hosts.by_address:
+                self._excepted.setdefault(pool.index_of(address), []).append(address)
         ranges = self._common_ranges(self.prefix)
         self.scopes = [Scope(HOME_SCOPE, None, ranges, (), bool(ranges) or not policy.ranges)]
         self._class_scopes: dict[ScopeNumber, list[ScopeNumber]] = {}  # by network
@@ -120,7 +120,8 @@ class AddressPlan:
         if self._policy.serves_prefix:
             taken = AddressSet([(first, last) for first, last, _ in segments])
             around = AddressSet([each.span for each in self.networks if self._encloses_prefix(each)])
-            beside = [(address, address) for address in self._reserved if address in around]
+            outside = [gap for first, last in around.spans for gap in AddressSet([self.prefix.span]).gaps(first, last)]
+            beside = [(x, x) for first, last in outside for x in self._policy.hosts.addresses_in(first, last)]
             for low, high in AddressSet([self.prefix.span, *beside]).spans:
                 segments += [(first, last, HOME_SCOPE) for first, last in taken.gaps(low, high)]
         return sorted(segments)
@@ -164,6 +165,10 @@ class AddressPlan:
         """Return the scopes of all IPv4 subnets, including scope 0 (the rest of the pool) unless it is empty."""
         return sorted({self.scopes[scope].network for _, _, scope in self._segments if scope < self.ipv4_scopes})
 
+    def network_spans(self) -> list[tuple[int, int, ScopeNumber]]:
+        """Return the first and last address of each part of an IPv4 subnet, with the subnet's scope."""
+        return [(first, last, self.scopes[at].network) for first, last, at in self._segments if at < self.ipv4_scopes]
+
     def longest_lease_s(self, scope: ScopeNumber, default_s: int) -> int:
         """Return the longest lease that a client can get in a scope's subnet, given the default lease time."""
         subnet = self.subnet(scope)
@@ -176,7 +181,7 @@ class AddressPlan:
     def _longer_leases(self) -> dict[ScopeNumber | None, int]:
         """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
         groups = [(each.profile, each.subnets) for each in self._policy.classes]
-        groups += [(each.profile, each.subnets) for each in self._policy.reservations if self._may_be_dynamic(each)]
+        groups += [(each.profile, each.subnets) for each in self._policy.hosts.special if self._may_be_dynamic(each)]
         found: dict[ScopeNumber | None, int] = {}
         for profile, networks in groups:
             # A network that is no subnet here may enclose several.
@@ -197,6 +202,7 @@ class AddressPlan:
             for first, last in spans:
                 edges = (last >> 8) - ((first - 1) >> 8) + ((last + 1) >> 8) - (first >> 8)
                 sizes[scope] += last - first + 1 - (edges if self._skips_edges and first < FIRST_SLOT else 0)
+                sizes[scope] -= self._policy.hosts.count(first, last, skips_edges=self._skips_edges)
         for addresses in self._excepted.values():
             for address in addresses:
                 if address in self._dynamic and not self._is_edge(address):
@@ -268,7 +274,9 @@ class AddressPlan:
 
     def reserved_in(self, index: BlockIndex) -> list[Address]:
         """Return the reserved addresses of block ``index``."""
-        return [address for address in self._excepted.get(index, ()) if address in self._reserved]
+        first = self.pool.first_address(index)
+        found = self._policy.hosts.addresses_in(first, first + self.pool.block_size - 1)
+        return found + [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
     def dynamic_addresses(self, index: BlockIndex) -> dict[Address, None]:
         """Return the dynamically leasable addresses of block ``index``, ascending."""
@@ -277,7 +285,7 @@ class AddressPlan:
         free: dict[Address, None] = {}
         for low, high in self._dynamic.within(first, last):
             free.update(dict.fromkeys(addresses_between(low, high)))
-        for address in self._excepted.get(index, ()):
+        for address in (*self._policy.hosts.addresses_in(first, last), *self._excepted.get(index, ())):
             free.pop(address, None)
         for address in (first, last):  # a block never crosses a multiple of 256
             if self._is_edge(address):
@@ -300,7 +308,7 @@ class AddressPlan:
         return address in self._dynamic
 
     def _is_edge(self, address: Address) -> bool:
-        return self._skips_edges and address & _BYTE in (0, _BYTE) and address < FIRST_SLOT
+        return self._skips_edges and is_edge(address) and address < FIRST_SLOT
 
 
 def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:
@@ -315,7 +323,7 @@ def _relays(policy: Policy) -> Iterator[Address]:
 
 def _routers(policy: Policy) -> Iterator[Address]:
     """Return the router addresses (option 3) of all subnets, classes and reservations."""
-    for group in (policy.subnets, policy.classes, policy.reservations):
+    for group in (policy.subnets, policy.classes, policy.hosts.special):
         for each in group:
             value = each.profile.options.get(OPT_ROUTER, b"")
             yield from (Address(int.from_bytes(value[at : at + 4], "big")) for at in range(0, len(value) - 3, 4))

@@ -94,7 +94,7 @@ class Context:
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         self.config = config
-        self.pool = config.pool.including([*config.policy.spans(), *config.policy.slot_spans()])
+        self.pool = config.pool.including([*config.policy.spans(config.pool.spans), *config.policy.slot_spans()])
         self.rng = rng
         self.incarnation = rng.randbytes(INCARNATION_SIZE)
         self.node_id = ZERO_ID

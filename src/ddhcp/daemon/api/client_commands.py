@@ -19,7 +19,7 @@ from ..cluster.messages import Client
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
-from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap
+from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap, Values
 from .arguments import (
     MAX_SEARCH,
     Answer,
@@ -59,16 +59,16 @@ class ClientCommands:
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
             address = Address(int(host.address))
-            taken = next((each for each in self._node.reservations() if each.address == address), None)
+            taken = self._node.config.policy.hosts.by_address.get(address)
             if taken is not None and {host.mac, old_mac}.isdisjoint(taken.hardware_addresses):
                 raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
             lease = self._cluster.find_lease(address, self._clock())
 
         def make(shared: RecordMap) -> Changes:
-            is_empty = host.address is None and not host.name
-            if is_empty and (host.replaces or not edits.unreserve(shared.values, old_mac or host.mac, None)):
+            is_empty, values = host.address is None and not host.name, self._entries_of(shared, host.mac, old_mac)
+            if is_empty and (host.replaces or not edits.unreserve(values, old_mac or host.mac, None)):
                 raise RequestError('give an "address" or a "name" to reserve')
-            return {**edits.reserve(shared.values, [host])[0], **labels.remember(shared, host.mac, device_name)}
+            return {**edits.reserve(values, [host])[0], **labels.remember(shared, host.mac, device_name)}
 
         def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
@@ -76,6 +76,9 @@ class ClientCommands:
             return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
+
+    def _entries_of(self, shared: RecordMap, *devices: bytes | None) -> Values:
+        return self._config.manager.hosts_of(shared).entries_of(filter(None, devices))
 
     def _device_name(self, mac: bytes, arguments: Arguments) -> str:
         """The name by which the operator knows a device: from a lease on another node, or as this node has heard it."""
@@ -110,7 +113,7 @@ class ClientCommands:
         label_of: dict[str, str] = {}
 
         def make(shared: RecordMap) -> Changes:
-            changes, keys = edits.reserve(shared.values, hosts)
+            changes, keys = edits.reserve(self._entries_of(shared, *(host.mac for host in hosts)), hosts)
             label_of.update(zip(keys, labels, strict=True))
             return changes
 
@@ -125,7 +128,7 @@ class ClientCommands:
         mac, address = _device(arguments), _reserved(arguments)
 
         def make(shared: RecordMap) -> Changes:
-            changes = edits.unreserve(shared.values, mac, address)
+            changes = edits.unreserve(self._entries_of(shared, mac), mac, address)
             if not changes:
                 raise RequestError(f"{mac.hex(':').upper()} has no shared reservation", "not-found")
             return changes

@@ -91,7 +91,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     block, lease = inspect.block(index, now), inspect.lease(address)
     reserved = inspect.is_reserved(address)
     because = [*_describe_block(pool, index, block, inspect.totals())]
-    host = next((host for host in node.reservations() if host.address == address), None)
+    host = node.config.policy.hosts.by_address.get(address)
     if host is not None:
         who = "This swarm" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
+from ...core.host_table import HostTable
 from ...core.records import StoredLease
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
@@ -22,14 +23,14 @@ class LeaseList:
         self._node = node
         self._pool = pool
         self._clock = clock
-        self._reservations: object = None
-        self._host_names = HostNames(())
+        self._hosts = HostTable()
+        self._host_names = HostNames(self._hosts)
 
     def names(self) -> HostNames:
         """The host name lookup for the active configuration."""
-        reservations = self._node.reservations()
-        if reservations is not self._reservations:
-            self._reservations, self._host_names = reservations, HostNames(reservations)
+        hosts = self._node.config.policy.hosts
+        if hosts is not self._hosts:
+            self._hosts, self._host_names = hosts, HostNames(hosts)
         return self._host_names
 
     def row(self, lease: StoredLease, *, is_replica: bool = False) -> dict[str, object]:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
-from typing import Any, Final
+from typing import Final
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
@@ -16,20 +15,15 @@ from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
-from ..shared_config import dual_stack, labels
-from ..shared_config.entries import DENY, RESERVATION, reserved_address, try_parse
+from ..shared_config import labels
+from ..shared_config.entries import DENY, RESERVATION, reserved_address
+from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
-from ..shared_config.records import IPV6, Values
+from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
 from .rows import ETHERNET_SIZE, hostname_text, mac_text
 
 MAX_SHOWN: Final = 1000
-
-
-def _whole(key: str, values: Values) -> Any:
-    """Parse a shared reservation with its IPv6 part; None if there is no valid one."""
-    parts = {each: fields for each in (key, IPV6 + key) if (fields := try_parse(each, values.get(each)))}
-    return dual_stack.join(parts).get(key)
 
 
 class ReservationList:
@@ -48,22 +42,27 @@ class ReservationList:
         if (duid := read_duid(subject)) is not None:
             return [host for host in self._node.reservations() if duid in host.duids]
         address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
-        number = -1 if address is None else int(address)
+        hosts = self._node.config.policy.hosts
+        if address is not None:
+            host = hosts.by_address.get(Address(int(address)))
+            return [] if host is None else [host]
+        if mac is not None and ":" in subject:  # in other spellings it can also be a host name
+            return hosts.with_mac(mac)
         return [
             host
             for host in self._node.reservations()
-            if host.address == number
-            or mac in host.hardware_addresses
+            if mac in host.hardware_addresses
             or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
         ]
 
     def rows(self, skip: int = 0, *, only_inactive: bool = False) -> list[Answer]:
         """Return a page of the shared reservations that have a MAC address."""
-        values, inactive = self._manager.shared.values if self._manager.is_enabled else {}, self._manager.inactive()
-        inactive = {key.removeprefix(IPV6): why for key, why in inactive.items()}
-        subjects = {key.removeprefix(IPV6) for key in (inactive if only_inactive else values)}
-        parsed = ((key, _whole(key, values)) for key in sorted(subjects) if key.startswith(RESERVATION))
-        hosts = ((key, fields) for key, fields in parsed if fields and fields.get("mac"))
+        manager = self._manager
+        inactive = {key.removeprefix(IPV6): why for key, why in manager.inactive().items()}
+        keys = manager.hosts_of(manager.shared).listed if manager.is_enabled else []
+        if only_inactive:
+            keys = [key for key in sorted(inactive) if is_listed(key, manager.shared.values)]
+        hosts = ((key, whole(key, manager.shared.values)) for key in keys[skip : skip + MAX_SHOWN])
         return [
             {
                 "mac": mac_text(fields["mac"][0]),
@@ -76,7 +75,7 @@ class ReservationList:
                 "in_force": key not in inactive,
                 "why_not": inactive.get(key),
             }
-            for key, fields in islice(hosts, skip, skip + MAX_SHOWN)
+            for key, fields in hosts
         ]
 
     def denied(self, skip: int) -> list[Answer]:
@@ -110,7 +109,7 @@ class ReservationList:
         if reason := self._manager.inactive().get(key):
             what = reserved_address(key, self._manager.shared.values.get(key)) or "a name"
             return [f"Other nodes reserve {what} for it, and this one does not: {reason}."]
-        host = next((host for host in node.reservations() if mac in host.hardware_addresses), None)
+        host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
         if host is None or host.address is None:
             return []
         who = "This swarm" if host.is_shared else "The configuration of this node"

@@ -65,31 +65,29 @@ def changes_of(shared: RecordMap) -> list[Change]:
 
 
 def _kept(shared: RecordMap) -> list[Record]:
-    live = (record for key, record in shared.annotations.items() if key.startswith(CHANGE) and record.value is not None)
-    return sorted(live, key=lambda record: record.rank, reverse=True)
+    return sorted(shared.changes.values(), key=lambda record: record.rank, reverse=True)
 
 
-def _key(record: Record) -> str:
-    return f"{CHANGE}{record.version} {record.author}"
+def _key(version: int, author: str) -> str:
+    return f"{CHANGE}{version} {author}"
 
 
 def describe(edit: Record, origin: Origin, difference: Difference) -> Record:
     """Build the change log's record of the edit to which the record ``edit`` belongs."""
     # An unknown user sorts first, so the author's own record outranks one that :func:`completed` derived.
     value = json.dumps([origin.by, origin.command, dict(sorted(difference.items()))])
-    return Record(_key(edit), value, edit.version, edit.author, edit.author_name, edit.edited_at)
+    return Record(_key(edit.version, edit.author), value, edit.version, edit.author, edit.author_name, edit.edited_at)
 
 
 def completed(shared: RecordMap) -> RecordMap:
     """Add the changes that were made on nodes of version 0.3, which keep no log, and drop the oldest ones."""
     kept = _kept(shared)
     since = kept[-1].version if kept else shared.version  # of earlier edits, only parts may be left
-    known = {(record.version, record.author) for key, record in shared.annotations.items() if key.startswith(CHANGE)}
-    unlogged: dict[str, list[Record]] = {}
-    for key, record in shared.records.items():
-        is_recent = record.version >= since and record.edited_at
-        if is_recent and is_entry(key) and (record.version, record.author) not in known:
-            unlogged.setdefault(_key(record), []).append(record)
+    unlogged = {
+        _key(*edit): records
+        for edit in shared.edits_since(since)
+        if _key(*edit) not in shared.records and (records := [x for x in shared.records_of(*edit) if x.edited_at])
+    }
     derived = [describe(each[0], Origin(), {x.key: (x.previous, x.value) for x in each}) for each in unlogged.values()]
     newest_first = sorted((*kept, *derived), key=lambda record: record.rank, reverse=True)
     count = _fitting(newest_first)

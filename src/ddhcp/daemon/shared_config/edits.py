@@ -18,7 +18,7 @@ from ...settings.options6 import DNS_SERVERS, code6_of, option6_key
 from ...settings.value_types import did_you_mean, excerpt
 from . import dual_stack
 from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, option_key, try_parse, unused_key
-from .records import IPV6, Changes, RecordMap, Values, is_entry
+from .records import IPV6, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
 
@@ -86,11 +86,7 @@ def rollback(shared: RecordMap) -> Changes:
     latest = shared.latest
     if latest is None or not latest.edited_at:
         raise ValueError("there is no previous version to restore; apply a backup with: ddhcpctl config apply FILE")
-    return {
-        key: record.previous
-        for key, record in shared.records.items()
-        if (record.version, record.author) == (latest.version, latest.author) and is_entry(key)
-    }
+    return {record.key: record.previous for record in shared.records_of(latest.version, latest.author)}
 
 
 def reservations(current: Values) -> Values:

@@ -15,6 +15,8 @@ from ...settings import Settings, schema
 from ..runtime.deferred import Deferred, settled
 from . import change_log, entries
 from .change_log import Origin
+from .host_index import HostIndex
+from .incremental import OwnHosts, amended
 from .overlay import Build, Effective, overlay
 from .records import CONFLICT, EMPTY, LABEL, Changes, Record, RecordMap, Values, is_entry, is_plausible
 from .storage import ConfigFile
@@ -67,6 +69,8 @@ class ConfigManager:
         self._build = build
         self._queue: deque[tuple[Callable[[Effective], _Outcome], Deferred[Edit]]] = deque()
         self.effective = self._reloaded = self._overlay(local, file.load())
+        self._hosts: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)  # before and after the last change tried
+        self._own: OwnHosts | None = None
         self.save_error = ""
         self.on_change: Callable[[], None] = lambda: None
 
@@ -95,6 +99,10 @@ class ConfigManager:
     def is_busy(self) -> bool:
         """Whether a configuration change is in progress."""
         return bool(self._queue)
+
+    def hosts_of(self, shared: RecordMap) -> HostIndex:
+        """Return the index of the shared reservations, which is at hand for the current records. Safe in a thread."""
+        return next((each for each in self._hosts if each.shared is shared), None) or HostIndex.of(shared)
 
     def inactive(self) -> Mapping[str, str]:
         """Return the reason for each shared configuration entry that is not fully in force on this node."""
@@ -140,8 +148,8 @@ class ConfigManager:
     def finish_reload(self) -> None:
         """Note that the configuration built by :meth:`prepare_reload` is in force."""
         shared = self.shared
-        self.effective = replace(self._reloaded, shared=shared)
-        if shared is not self._reloaded.shared:
+        self.effective = replace(self._reloaded, shared=shared, is_outdated=shared is not self._reloaded.shared)
+        if self.effective.is_outdated:
             self.refresh()
         self.on_change()
 
@@ -184,7 +192,7 @@ class ConfigManager:
                 stamp = Record("", None, logged.next_version(at), author, name, max(at, 1))
                 entry = change_log.describe(stamp, origin, change_log.difference_of(before, changes))
                 shared = change_log.completed(shared.merged([entry]))
-            effective = self._overlay(current.local, shared)
+            effective = self._following(current, shared)
             _require_valid(current, effective, changes, may_be_inactive)
             if not dry_run and (error := self._save(effective.shared)):
                 raise NotEditable(f"nothing was changed: {error}")
@@ -202,16 +210,29 @@ class ConfigManager:
             edit = Edit(current.shared, {}, len(accepted) < len(received))
             if shared is current.shared:
                 return _Outcome(edit)
-            return replace(self._adopt(current.local, change_log.completed(shared)), edit=edit)
+            shared = change_log.completed(shared)
+            return _Outcome(edit, self._following(current, shared), self._save(shared))
 
         return self._submit(work)
 
     def refresh(self) -> None:
         """Rebuild and save the current shared configuration."""
-        self._submit(lambda current: self._adopt(current.local, current.shared))
 
-    def _adopt(self, local: Settings, shared: RecordMap) -> _Outcome:
-        return _Outcome(Edit(shared, {}), self._overlay(local, shared), self._save(shared))
+        def work(current: Effective) -> _Outcome:
+            shared = current.shared
+            return _Outcome(Edit(shared, {}), self._overlay(current.local, shared), self._save(shared))
+
+        self._submit(work)
+
+    def _following(self, current: Effective, shared: RecordMap) -> Effective:
+        """Build the configuration after a change, from the changed reservations alone if possible."""
+        before = self.hosts_of(current.shared)
+        after = before.following(shared)
+        self._hosts = before, after
+        if self._own is None or self._own.settings is not current.local:
+            self._own = OwnHosts(current.local)
+        found = amended(current, before, after, self._own, self._build) if _is_sharing_enabled(current.local) else None
+        return found or self._overlay(current.local, shared)
 
     def _overlay(self, local: Settings, shared: RecordMap) -> Effective:
         return replace(overlay(local, shared if _is_sharing_enabled(local) else EMPTY, self._build), shared=shared)
@@ -260,7 +281,7 @@ class ConfigManager:
             self.runtime.activate(effective.settings, effective.config)
             self.effective = effective
         else:  # a reload finished meanwhile
-            self.effective = replace(before, shared=effective.shared)
+            self.effective = replace(before, shared=effective.shared, is_outdated=True)
             self.refresh()
         if effective.shared is not before.shared:
             self._log_change(before.shared, effective.shared)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import copy
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -32,6 +32,7 @@ _OPTION_KEYS: Final[Mapping[str, Callable[[int], str]]] = {
 
 Build = Callable[[Settings], NodeConfig]
 Place = tuple[str | int, ...]
+Position = tuple[int, bool, str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +45,8 @@ class Effective:
     config: NodeConfig
     overridden: Mapping[str, str]  # by key: the local setting that takes precedence
     rejected: Mapping[str, str]  # by key: why the entry is invalid on this node
+    order: Sequence[Position] = ()  # of the shared reservations in ``settings``, which follow the local ones
+    is_outdated: bool = False  # the other fields come from earlier records than ``shared``, until the next rebuild
 
 
 def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
@@ -59,7 +62,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
         merge = _Merge(local, shared, parsed)
         try:
             settings = combine(merge.settings, Settings())
-            return Effective(local, shared, settings, build(settings), merge.overridden, rejected)
+            return Effective(local, shared, settings, build(settings), merge.overridden, rejected, merge.order)
         except StartError as error:
             rounds += 1
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
@@ -68,6 +71,14 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
             rejected |= blamed if rounds < _MAX_ROUNDS else dict.fromkeys(parsed, reason)
             parsed = {key: value for key, value in parsed.items() if key not in rejected}
     return Effective(local, shared, local, build(local), {}, rejected)
+
+
+def position_of(shared: RecordMap, key: str, entry: str) -> Position:
+    """Return the sort key of a shared reservation. ``entry``: the key of the record that stands for it.
+
+    Validation blames the later of two entries for one address, so the newer edit goes first.
+    """
+    return -shared.records[entry].version, entry != key, key
 
 
 def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
@@ -95,6 +106,7 @@ class _Merge:
         self._parsed = parsed = dual_stack.join(parsed)
         self._keys: dict[Place, str] = {}
         self.overridden: dict[str, str] = {}
+        self.order: list[Position] = []
         self.settings = merged = copy.copy(local)
         merged.given, merged.sources, merged.entries = dict(local.given), dict(local.sources), dict(local.entries)
         self._add_scalars()
@@ -103,18 +115,14 @@ class _Merge:
         if denied := [mac for key, mac in parsed.items() if key.startswith(entries.DENY)]:
             merged.put(dhcp.DENY, (*local[dhcp.DENY], *denied), SOURCE)
         for table in entries.TABLES.values():
-            keys = [key for key in entries.keys_of(table, shared.values) if key in self._parts]
             if table is dhcp.RESERVATION:
-                keys += sorted(key for key in parsed.keys() - self._parts.keys() if key.startswith(entries.RESERVATION))
-                # Validation blames the later of two entries for one address, so the newer edit goes first.
-                keys.sort(key=lambda key: -self._version(shared, key))
-                merged.entries[table.name] = self._reservations(keys)
+                hosts = (key for key in parsed if key.startswith(entries.RESERVATION))
+                order = sorted(position_of(shared, key, dual_stack.entry_of(key, self._parts)) for key in hosts)
+                merged.entries[table.name] = self._reservations(order)
             else:
+                keys = [key for key in entries.keys_of(table, shared.values) if key in self._parts]
                 merged.entries[table.name] = self._tables(table, keys)
         self.overridden = {dual_stack.entry_of(key, self._parts): why for key, why in self.overridden.items()}
-
-    def _version(self, shared: RecordMap, key: str) -> int:
-        return shared.records[dual_stack.entry_of(key, self._parts)].version
 
     def _add_scalars(self) -> None:
         for key in self._parsed.keys() & entries.SCALARS:
@@ -143,14 +151,15 @@ class _Merge:
         self._keys[place] = key
         return Entry(self._parsed[key], place, is_shared=True)
 
-    def _reservations(self, keys: Iterable[str]) -> tuple[Entry, ...]:
+    def _reservations(self, order: Iterable[Position]) -> tuple[Entry, ...]:
         found = list(self._local.all_of(dhcp.RESERVATION))
         by_mac: dict[bytes, list[Entry]] = {}
         for entry in found:
             for mac in entry.get(dhcp.HOST_MAC):
                 by_mac.setdefault(mac, []).append(entry)
         by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in found}
-        for key in keys:
+        for position in order:
+            key = position[-1]
             entry = self._entry(dhcp.RESERVATION, key)
             own = [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
             own = own and [each for each in own if _families(each) & _families(entry)]
@@ -158,6 +167,7 @@ class _Merge:
                 self.overridden[key] = f"the local file has this device as {_label(dhcp.RESERVATION, own[0])}"
             elif not own and by_key.get(key) != entry.values:
                 found.append(entry)
+                self.order.append(position)
         return tuple(found)
 
     def _tables(self, table: Entries, keys: Iterable[str]) -> tuple[Entry, ...]:

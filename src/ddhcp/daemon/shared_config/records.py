@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import json
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, fields
 from functools import cached_property
 from json.encoder import encode_basestring_ascii as quoted
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ...primitives.digests import blake2b
@@ -26,6 +28,7 @@ MAX_AHEAD_S: Final = 3 << 30
 MAX_ANCESTORS: Final = 8  # authors in a record's version vector
 MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
 BUCKETS: Final = 64
+MAX_STEPS: Final = 32  # merges whose changed keys are remembered; an edit takes up to three
 CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the loser of two concurrent edits
 ORDER: Final = "order "  # prefixes the key of a record that lists the order of subnets or classes
 CHANGE: Final = "change "  # prefixes the key of a record of the change log
@@ -67,61 +70,149 @@ class Record(NamedTuple):
         return self.version, self.author, self.edited_at, self.value or ""
 
 
+@dataclass(slots=True)
+class _Index:
+    """The records of a map by kind, kept up to date so that a change does not look at the others."""
+
+    values: dict[str, str] = field(default_factory=dict)
+    changes: dict[str, Record] = field(default_factory=dict)  # like the next two, without tombstones
+    labels: dict[str, Record] = field(default_factory=dict)
+    losers: dict[str, Record] = field(default_factory=dict)
+    edits: list[tuple[int, str, str]] = field(default_factory=list)  # version, author and key of entries, ascending
+    tombstones: list[tuple[int, str]] = field(default_factory=list)  # version and key, ascending
+    annotation_digests: list[int] = field(default_factory=lambda: [0] * BUCKETS)
+
+    def copy(self) -> _Index:
+        return _Index(*(getattr(self, each.name).copy() for each in fields(self)))
+
+    def update(self, removed: Iterable[Record], added: Iterable[Record]) -> None:
+        for record in removed:
+            if is_entry(record.key):
+                self.values.pop(record.key, None)
+                del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
+            else:
+                self._others(record).pop(record.key, None)
+                self._toggle_digest(record)
+            if record.value is None:
+                del self.tombstones[bisect_left(self.tombstones, (record.version, record.key))]
+        for record in added:
+            if is_entry(record.key):
+                self.edits.append((record.version, record.author, record.key))
+            else:
+                self._toggle_digest(record)
+            if record.value is None:
+                self.tombstones.append((record.version, record.key))
+            elif is_entry(record.key):
+                self.values[record.key] = record.value
+            else:
+                self._others(record)[record.key] = record
+        self.edits.sort()
+        self.tombstones.sort()
+
+    def _others(self, record: Record) -> dict[str, Record]:
+        if record.key.startswith(CHANGE):
+            return self.changes
+        return self.labels if record.key.startswith(LABEL) else self.losers
+
+    def _toggle_digest(self, record: Record) -> None:
+        if record.key.startswith(ANNOTATIONS):
+            self.annotation_digests[_bucket(record.key)] ^= _digest(record)
+
+
 @dataclass(frozen=True)
 class RecordMap:
-    """All shared configuration records by key, with one digest per bucket of keys for anti-entropy."""
+    """All shared configuration records by key, with one digest per bucket of keys for anti-entropy.
+
+    ``steps``: the digests before each of the latest merges and the keys that it changed, newest first.
+    """
 
     records: Mapping[str, Record]
     digests: tuple[int, ...] = (0,) * BUCKETS
+    steps: tuple[tuple[tuple[int, ...], tuple[str, ...]], ...] = field(default=(), compare=False, repr=False)
+    _given_index: _Index | None = field(default=None, compare=False, repr=False)
 
     @cached_property
+    def _index(self) -> _Index:
+        index = self._given_index
+        if index is None:
+            index = _Index()
+            index.update((), self.records.values())
+        return index
+
+    @property
     def values(self) -> Values:
         """The entries of the shared configuration that are not deleted."""
-        return {k: r.value for k, r in self.records.items() if r.value is not None and is_entry(k)}
+        return self._index.values
 
-    @cached_property
-    def annotations(self) -> Mapping[str, Record]:
-        """The records of the change log and of device names."""
-        return {key: record for key, record in self.records.items() if key.startswith(ANNOTATIONS)}
+    @property
+    def changes(self) -> Mapping[str, Record]:
+        """The records of the change log that are not deleted."""
+        return self._index.changes
+
+    @property
+    def labels(self) -> Mapping[str, Record]:
+        """The records of device names that are not deleted."""
+        return self._index.labels
 
     @cached_property
     def bare_digests(self) -> tuple[int, ...]:
         """The digests without annotations, which a node of version 0.3 drops unless it has the swarm key."""
-        digests = list(self.digests)
-        for key, record in self.annotations.items():
-            digests[_bucket(key)] ^= _digest(record)
-        return tuple(digests)
+        return tuple(whole ^ part for whole, part in zip(self.digests, self._index.annotation_digests, strict=True))
 
     @cached_property
     def latest(self) -> Record | None:
         """A record of the most recent configuration edit."""
-        edits = [record for key, record in self.records.items() if is_entry(key)]
-        version = max((record.version for record in edits), default=0)
-        return max((record for record in edits if record.version == version), key=lambda x: x.rank, default=None)
+        edits = self._index.edits
+        return max(self.records_of(*edits[-1][:2]), key=lambda record: record.rank) if edits else None
 
     @property
     def version(self) -> int:
         """The version of the most recent configuration edit, 0 if there is none."""
-        return self.latest.version if self.latest else 0
+        return self._index.edits[-1][0] if self._index.edits else 0
+
+    def edits_since(self, version: int) -> Iterator[tuple[int, str]]:
+        """Yield the version and author of each edit from ``version`` on of which an entry is left."""
+        edits = self._index.edits
+        at = bisect_left(edits, (version,))
+        while at < len(edits):
+            yield edits[at][:2]
+            at = self._end_of(*edits[at][:2])
+
+    def records_of(self, version: int, author: str) -> list[Record]:
+        """Return the records of the entries that one edit has set or removed, and none since."""
+        edits = self._index.edits
+        found = edits[bisect_left(edits, (version, author)) : self._end_of(version, author)]
+        return [self.records[key] for _, _, key in found]
+
+    def _end_of(self, version: int, author: str) -> int:
+        return bisect_left(self._index.edits, (version, author + "\0"))
 
     @cached_property
     def conflicts(self) -> list[tuple[Record, Record]]:
         """The unresolved pairs of concurrent edits to one configuration entry, as (winner, loser)."""
         return [
             (winner, loser._replace(value=loser.previous))
-            for key, loser in self.records.items()
-            if key.startswith(CONFLICT) and loser.value is not None
+            for key, loser in self._index.losers.items()
             if (winner := self.records.get(key.removeprefix(CONFLICT))) and winner.version == loser.version
         ]
 
+    def changed_since(self, digests: Sequence[int]) -> set[str] | None:
+        """Return the keys whose records have changed since this map had ``digests``; None if that is not known."""
+        for count, (before, _) in enumerate(self.steps, 1):
+            if before == digests:
+                return {key for _, keys in self.steps[:count] for key in keys}
+        return None
+
     def differing(self, digests: Sequence[int]) -> list[Record]:
-        """Return the shared configuration records of all hash buckets in which another node's digests differ."""
+        """Return the records that a node with ``digests`` may lack: the latest changes, or else whole hash buckets."""
+        if (changed := self.changed_since(digests)) is not None:
+            return [self.records[key] for key in sorted(changed) if key in self.records]
         differs = [ours != theirs for ours, theirs in zip(self.digests, digests, strict=True)]
         return [record for key, record in self.records.items() if differs[_bucket(key)]]
 
     def next_version(self, at: int) -> int:
         """Return the version of an edit at Unix time ``at``, which outranks every known record."""
-        return max(at, 1 + max((record.version for record in self.records.values()), default=0))
+        return max(at, 1 + max(map(attrgetter("version"), self.records.values()), default=0))
 
     def edited(self, changes: Changes, author: str, author_name: str, at: int) -> RecordMap:
         """Return the records after a local configuration edit at Unix time ``at``.
@@ -144,6 +235,7 @@ class RecordMap:
         """Merge configuration records, keeping the latest edit of each key. Returns ``self`` if nothing changes."""
         records, digests = dict(self.records), list(self.digests)
         pending = [record for record in incoming if record.version > 0]
+        before: dict[str, Record | None] = {}
         while pending:
             record = pending.pop()
             old = records.get(record.key)
@@ -155,12 +247,19 @@ class RecordMap:
                     pending.append(_conflict_record(record, old))
             elif len(records) >= MAX_RECORDS:
                 continue
+            before.setdefault(record.key, old)
             records[record.key] = record
             digests[_bucket(record.key)] ^= _digest(record)
-        tombstones = sorted((record.version, key) for key, record in records.items() if record.value is None)
-        for _, key in tombstones[:-MAX_TOMBSTONES]:
-            digests[_bucket(key)] ^= _digest(records.pop(key))
-        return self if tuple(digests) == self.digests else RecordMap(records, tuple(digests))
+        index = self._index.copy()
+        index.update(filter(None, before.values()), [records[key] for key in before])
+        dropped = [records.pop(key) for _, key in index.tombstones[:-MAX_TOMBSTONES]]
+        index.update(dropped, ())
+        for record in dropped:
+            digests[_bucket(record.key)] ^= _digest(record)
+        if tuple(digests) == self.digests:
+            return self
+        step = self.digests, (*before, *(record.key for record in dropped))
+        return RecordMap(records, tuple(digests), (step, *self.steps)[:MAX_STEPS], index)
 
 
 EMPTY: Final = RecordMap({})
@@ -207,7 +306,7 @@ def encode(records: Iterable[Record]) -> bytes:
 
 
 def _line(record: Record) -> str:
-    """Format a record as ``json.dumps`` would, in a third of the time: every edit saves all records."""
+    """Format a record as ``json.dumps`` would, in a third of the time."""
     key, value, version, author, name, at, previous, ancestors = record
     return (
         f"[{quoted(to_stored(key))}, {'null' if value is None else quoted(value)}, {version}, {quoted(author)}, "
@@ -218,12 +317,17 @@ def _line(record: Record) -> str:
 
 def decode(data: bytes) -> list[Record]:
     """Parse configuration records from the output of :func:`encode`. Raises ValueError."""
+    return decode_first(data)[0]
+
+
+def decode_first(data: bytes) -> tuple[list[Record], bytes]:
+    """Like :func:`decode`, and also return the data that follows the records."""
     try:
         stream = zlib.decompressobj()
         header, *lines = stream.decompress(data, MAX_ENCODED_BYTES).split(b"\n", MAX_RECORDS)
         if not stream.eof or int(header) != _FORMAT:
             raise ValueError("truncated, too large or in an unknown format")
-        return [_record(json.loads(line)) for line in lines]
+        return [_record(json.loads(line)) for line in lines], stream.unused_data
     except (zlib.error, RecursionError, TypeError, OverflowError) as error:
         raise ValueError(str(error)) from None
 

@@ -1,13 +1,23 @@
-"""Persists the shared configuration in a file beside the lease database."""
+"""Persists the shared configuration in a file beside the lease database.
+
+The file is a snapshot of all records, followed by one section in the same encoding for each later change. Versions up
+to 0.4.0 read the snapshot and ignore the rest, so a daemon that stops leaves a snapshot alone.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import os
+import threading
 import time
 from pathlib import Path
+from typing import Final
 
 from ...console.errors import StartError
-from .records import EMPTY, Record, RecordMap, decode, encode, is_plausible
+from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
+
+MAX_APPENDED: Final = 1024  # records after the snapshot; more would slow the start, so a new snapshot is written
+_SECTION_START: Final = encode(())[:2]  # zlib's header
 
 
 class ConfigFile:
@@ -16,6 +26,10 @@ class ConfigFile:
     def __init__(self, store: Path | None) -> None:
         self._path = store and store.with_name(f"{store.name}.config")
         self.set_aside: Path | None = None  # where a corrupt file was moved
+        self._saved: RecordMap | None = None  # None: the file may differ, or end in a part of a section
+        self._size = 0  # of the file, as saved
+        self._appended = 0
+        self._lock = threading.Lock()
 
     def load(self) -> RecordMap:
         """Read the shared configuration file.
@@ -26,7 +40,7 @@ class ConfigFile:
             return EMPTY
         try:
             try:
-                return EMPTY.merged(map(_within_reach, decode(self._path.read_bytes())))
+                return EMPTY.merged(map(_within_reach, _replay(self._path.read_bytes())))
             except ValueError:
                 self.set_aside = self._path.replace(f"{self._path}.corrupt")
         except (FileNotFoundError, NotADirectoryError):
@@ -36,20 +50,85 @@ class ConfigFile:
         return EMPTY
 
     def save(self, shared: RecordMap) -> None:
-        """Replace the shared configuration file atomically and durably. Raises OSError."""
+        """Store the shared configuration atomically and durably. Raises OSError."""
         if self._path is None:
             return
-        temporary = Path(f"{self._path}.new")
-        with open(temporary, "wb", opener=lambda path, flags: os.open(path, flags | os.O_NOFOLLOW, 0o600)) as file:
-            file.write(encode(shared.records.values()))
+        with self._lock:
+            saved, self._saved = self._saved, None
+            changed = None if saved is None else shared.changed_since(saved.digests)
+            room = min(MAX_APPENDED, MAX_RECORDS - len(shared.records)) - self._appended
+            if changed is None or len(changed) > room or not self._append(self._path, shared, changed):
+                self._replace(self._path, shared)
+            self._saved = shared
+
+    def close(self) -> None:
+        """Fold the appended changes into the snapshot, if the disk allows it."""
+        with self._lock, contextlib.suppress(OSError):
+            saved, self._saved = self._saved, None
+            if self._path is not None and saved is not None and self._appended:
+                self._replace(self._path, saved)
+
+    def _append(self, path: Path, shared: RecordMap, keys: set[str]) -> bool:
+        """Append the records of ``keys``. Returns False if the file is gone, or is not the one that was saved."""
+        data = encode(shared.records[key] for key in sorted(keys) if key in shared.records)
+        try:
+            descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
+        except FileNotFoundError:
+            return False
+        with open(descriptor, "ab", buffering=0) as file:
+            if os.fstat(descriptor).st_size != self._size:
+                return False
+            try:
+                rest = data
+                while rest:
+                    rest = rest[file.write(rest) :]
+                os.fsync(descriptor)
+            except OSError:
+                file.truncate(self._size)  # or a change that was refused would be in force after a restart
+                raise
+        self._size += len(data)
+        self._appended += len(keys)
+        return True
+
+    def _replace(self, path: Path, shared: RecordMap) -> None:
+        data, temporary = encode(shared.records.values()), Path(f"{path}.new")
+        with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600)) as file:
+            file.write(data)
             file.flush()
             os.fsync(file.fileno())
-        temporary.replace(self._path)
-        directory = os.open(self._path.parent, os.O_RDONLY | os.O_DIRECTORY)
+        temporary.replace(path)
+        directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(directory)
         finally:
             os.close(directory)
+        self._size, self._appended = len(data), 0
+
+
+def _replay(data: bytes) -> list[Record]:
+    """Return the last record of each key in a file. Raises ValueError if it is corrupt.
+
+    An incomplete last section is left out: that change was interrupted, and so never confirmed.
+    """
+    records, rest = decode_first(data)
+    while rest:
+        try:
+            section, rest = decode_first(rest)
+        except ValueError:
+            if _has_later_section(rest):
+                raise
+            break
+        records += section
+    return list({record.key: record for record in records}.values())
+
+
+def _has_later_section(data: bytes) -> bool:
+    at = 0
+    while (at := data.find(_SECTION_START, at + 1)) > 0:
+        with contextlib.suppress(ValueError):
+            decode_first(data[at:])
+            return True
+    return False
 
 
 def _within_reach(record: Record) -> Record:

@@ -2,118 +2,109 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 
 from ....dhcp import Message
 from ....dhcp import constants as c
 from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
+from ...host_table import CLIENT_ID, DUID, MAC, NAME, PORT, HostTable
 from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
 ELSEWHERE = ScopeNumber(-1)  # the scope of a host whose addresses are all of the other family
 
 
-class _Identifiers:
-    """Maps one kind of client identifier to reservation numbers.
+class _Choice:
+    """Chooses among the reservations that have one identifier.
 
-    Among several matches, one with an address in the client's subnet wins, then one without an address, then the first.
+    One with an address in the client's subnet wins, then one without an address, then the first.
     """
 
     __slots__ = ("_anywhere", "_by_scope")
 
     def __init__(self) -> None:
-        self._anywhere: dict[bytes, int] = {}
-        self._by_scope: dict[tuple[ScopeNumber, bytes], int] = {}
+        self._anywhere: Reservation | None = None
+        self._by_scope: dict[ScopeNumber, Reservation] = {}
 
-    def __bool__(self) -> bool:
-        return bool(self._anywhere or self._by_scope)
+    def add(self, host: Reservation, scope: ScopeNumber | None, only: list[ScopeNumber | None]) -> None:
+        """Add a reservation. ``scope``: that of its address, if any. ``only``: the subnets to which it is limited."""
+        if only:
+            for subnet in only:
+                if subnet is not None:
+                    self._by_scope.setdefault(subnet, host)
+            return
+        if scope is None or self._anywhere is None:
+            self._anywhere = host
+        if scope is not None:
+            self._by_scope[scope] = host
 
-    def add(self, identifier: bytes, number: int, scope: ScopeNumber | None) -> None:
-        """Index a reservation. ``scope``: the scope of its address, None if it has no address."""
-        if scope is None:
-            self._anywhere[identifier] = number
-        else:
-            self._anywhere.setdefault(identifier, number)
-            self._by_scope[scope, identifier] = number
-
-    def add_in(self, identifier: bytes, number: int, scope: ScopeNumber) -> None:
-        """Add a reservation that applies in one subnet only."""
-        self._by_scope.setdefault((scope, identifier), number)
-
-    def find(self, identifier: bytes, scope: ScopeNumber) -> int | None:
-        return self._by_scope.get((scope, identifier), self._anywhere.get(identifier))
-
-
-class _Hosts:
-    """Maps all kinds of client identifier to reservation numbers."""
-
-    def __init__(self) -> None:
-        self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
-        self._by_duid, self._by_name = _Identifiers(), _Identifiers()
-        self._by_port = _Identifiers()
-
-    def add(self, host: Reservation, number: int, scope: ScopeNumber | None, only: list[ScopeNumber | None]) -> None:
-        """Index a reservation. ``scope``: that of its address. ``only``: the subnets to which it is limited."""
-        for index, identifiers in (
-            (self._by_mac, host.hardware_addresses),
-            (self._by_client_id, host.client_ids),
-            (self._by_duid, host.duids),
-            (self._by_port, tuple(host.ports)),
-            (self._by_name, tuple(name.lower() for name in host.hostnames)),
-        ):
-            for identifier in identifiers:
-                if not only:
-                    index.add(identifier, number, scope)
-                for subnet in only:
-                    if subnet is not None:
-                        index.add_in(identifier, number, subnet)
-
-    def find(self, request: Message, scope: ScopeNumber, relay: Mapping[int, bytes] | None) -> int | None:
-        found = self._by_mac.find(request.chaddr[:_MAC_SIZE], scope)
-        if found is None and self._by_client_id:
-            # The default client identifier is the hardware type and address (RFC 2132 9.14).
-            client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
-            found = self._by_client_id.find(client_id, scope)
-        if found is None and self._by_duid:
-            found = self._by_duid.find(request.duid or b"", scope)
-        if relay and self._by_port:
-            circuit_id, remote_id = relay.get(c.RELAY_CIRCUIT_ID, b""), relay.get(c.RELAY_REMOTE_ID, b"")
-            for port in (port_key(circuit_id, remote_id), port_key(circuit_id, b""), port_key(b"", remote_id)):
-                if found is None:
-                    found = self._by_port.find(port, scope)
-        if found is None and self._by_name:
-            found = self._by_name.find(request.name.lower(), scope)
-        return found
+    def find(self, scope: ScopeNumber) -> Reservation | None:
+        return self._by_scope.get(scope, self._anywhere)
 
 
 class ReservationIndex:
-    """Indexes reservations by all client identifiers. ``scope_at`` maps an address to its subnet."""
+    """Finds reservations by all client identifiers. It places a host in its subnets when that is first asked for.
+
+    ``scope_at`` maps an address to its subnet. ``located`` gives a host the addresses and subnets to look up.
+    """
 
     def __init__(
         self,
-        reservations: Sequence[Reservation],
+        hosts: HostTable,
         scope_at: Callable[[Address], ScopeNumber | None] = lambda _: HOME_SCOPE,
+        located: Callable[[Reservation], Reservation] = lambda host: host,
     ) -> None:
-        self._hosts = _Hosts()
-        self._of_other_family: _Hosts | None = None  # they still have a name and classes, but shadow no other entry
-        for number, each in enumerate(reservations):
-            only = [scope_at(network.prefix) for network in each.subnets]
-            scope = scope_at(each.address) if each.address is not None else None
+        self._by_identifier = hosts.by_identifier
+        self._has_special = bool(hosts.special)  # the others are known by their MAC addresses alone
+        self._scope_at = scope_at
+        self._located = located
+        self._choices: dict[bytes, _Choice] = {}
+        self._of_other_family: dict[bytes, _Choice] = {}  # they still have a name and classes, but shadow no other
+
+    def of(
+        self, request: Message, scope: ScopeNumber = HOME_SCOPE, relay: Mapping[int, bytes] | None = None
+    ) -> Reservation | None:
+        """Return the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
+        key = MAC + request.chaddr[:_MAC_SIZE]
+        found = self._find(key, scope)
+        if found is not None:
+            return found
+        others = _other_keys(request, relay) if self._has_special else []
+        for other in others:
+            if (found := self._find(other, scope)) is not None:
+                return found
+        for other in (key, *others) if self._of_other_family else ():
+            if other in self._of_other_family and (found := self._of_other_family[other].find(scope)) is not None:
+                return found
+        return None
+
+    def _find(self, key: bytes, scope: ScopeNumber) -> Reservation | None:
+        if key not in self._by_identifier:
+            return None
+        return (self._choices.get(key) or self._place(key)).find(scope)
+
+    def _place(self, key: bytes) -> _Choice:
+        choice = self._choices[key] = _Choice()
+        for host in self._by_identifier[key]:
+            each = self._located(host)
+            only = [self._scope_at(network.prefix) for network in each.subnets]
+            scope = self._scope_at(each.address) if each.address is not None else None
             if each.address is None and (each.address6 is not None or each.prefix6 is not None):
                 scope = ELSEWHERE
             if each.address is None and each.subnets6 and not only:
                 continue
-            if scope == ELSEWHERE:
-                self._of_other_family = self._of_other_family or _Hosts()
-                self._of_other_family.add(each, number, scope, only)
-            else:
-                self._hosts.add(each, number, scope, only)
+            into = self._of_other_family.setdefault(key, _Choice()) if scope == ELSEWHERE else choice
+            into.add(host, scope, only)
+        return choice
 
-    def of(
-        self, request: Message, scope: ScopeNumber = HOME_SCOPE, relay: Mapping[int, bytes] | None = None
-    ) -> int | None:
-        """Return the number of the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
-        found = self._hosts.find(request, scope, relay)
-        if found is None and self._of_other_family is not None:
-            return self._of_other_family.find(request, scope, relay)
-        return found
+
+def _other_keys(request: Message, relay: Mapping[int, bytes] | None) -> list[bytes]:
+    """Return the keys of a client's identifiers but its MAC address, by precedence."""
+    # The default client identifier is the hardware type and address (RFC 2132 9.14).
+    client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
+    keys = [CLIENT_ID + client_id, DUID + (request.duid or b"")]
+    if relay:
+        circuit_id, remote_id = relay.get(c.RELAY_CIRCUIT_ID, b""), relay.get(c.RELAY_REMOTE_ID, b"")
+        keys += [PORT + port_key(circuit_id, remote_id), PORT + port_key(circuit_id, b"")]
+        keys.append(PORT + port_key(b"", remote_id))
+    return [*keys, NAME + request.name.lower()]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from ....dhcp import Message as Message4
@@ -68,7 +69,7 @@ class Policies6(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.version = 0
-        self._known: dict[tuple[str, tuple[int, ...], int | None, int], Client] = {}
+        self._known: dict[tuple[str, tuple[int, ...], Reservation | None, int], Client] = {}
         self._policy = self._context.config.policy
         self._index()
 
@@ -87,8 +88,7 @@ class Policies6(Component):
         if slots is not None:
             self._context.cover_lease(max(subnet.profile.lease_time_s or 0 for subnet in slots.subnets))
             if policy.reservations:
-                hosts = [_located(host, slots) for host in policy.reservations]
-                self._hosts = ReservationIndex(hosts, ScopeNumber)
+                self._hosts = ReservationIndex(policy.hosts, ScopeNumber, partial(_located, slots=slots))
 
     def resolve(self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes) -> Client:
         """Return what applies to the sender of a message. ``mac``: b"" if unknown."""
@@ -103,18 +103,17 @@ class Policies6(Component):
             client = self._known[key] = self._make(link, subnets, host, memberships)
         return client
 
-    def _classify(self, request: Message, subnets: tuple[int, ...], mac: bytes) -> tuple[int | None, int]:
+    def _classify(self, request: Message, subnets: tuple[int, ...], mac: bytes) -> tuple[Reservation | None, int]:
         sent, port = _as_dhcp4(request, mac), self.trusted_port(request)
         host = None
         for subnet in subnets if self._hosts is not None else ():
             assert self._hosts is not None
             found = self._hosts.of(sent, ScopeNumber(subnet), port)
-            address = None if found is None else self._policy.reservations[found].address6
+            address = None if found is None else found.address6
             host = host if found is None else found
             if address is not None and address in self._policy.subnets6[subnet].network:
                 break
-        reservation = self._policy.reservations[host] if host is not None else None
-        return host, self._classes.memberships(sent, reservation, port)
+        return host, self._classes.memberships(sent, host, port)
 
     def trusted_port(self, request: Message) -> dict[int, bytes]:
         """Return the relay's port as sub-options of option 82. That of a bridge counts only if switches are trusted."""
@@ -122,10 +121,9 @@ class Policies6(Component):
             return {}
         return {c4.RELAY_CIRCUIT_ID: request.interface_id, c4.RELAY_REMOTE_ID: request.remote_id}
 
-    def _make(self, link: ClientLink6, subnets: tuple[int, ...], number: int | None, memberships: int) -> Client:
+    def _make(self, link: ClientLink6, subnets: tuple[int, ...], host: Reservation | None, memberships: int) -> Client:
         slots = self._policy.slots
         assert slots is not None
-        host = self._policy.reservations[number] if number is not None else None
         classes = tuple(
             each
             for each in self._classes.named(memberships)

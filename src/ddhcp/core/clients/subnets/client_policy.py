@@ -88,14 +88,14 @@ class PolicyResolver(Component):
         self.subnets = SubnetSelector(state)
         self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
         self._plain: dict[str, ClientPolicy] = {}
-        self._known: dict[tuple[str, int, int | None, int], ClientPolicy] = {}
+        self._known: dict[tuple[str, int, Reservation | None, int], ClientPolicy] = {}
         self.configure()
 
     def configure(self) -> None:
         """Apply the configured subnets, classes and reservations. Call :meth:`refresh` afterwards."""
         self._policy = self._context.config.policy
         self._uses_relay_info = any(x.circuit_ids or x.remote_ids for x in self._policy.classes) or any(
-            host.circuit_ids or host.remote_ids for host in self._policy.reservations
+            host.circuit_ids or host.remote_ids for host in self._policy.hosts.special
         )
         self.replan()
         longest_s = self._context.config.lease_time_s
@@ -108,14 +108,14 @@ class PolicyResolver(Component):
         policy, plan = self._policy, self._leases.plan
         self._plan = plan
         self.subnets.configure()
-        self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
+        self._hosts = ReservationIndex(policy.hosts, plan.network_at) if policy.reservations else None
         self._has_one_network = policy.serves_prefix and len(plan.subnet_scopes()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.ipv4_scopes == 1
 
     def _profiles(self) -> Iterable[Profile]:
         policy = self._policy
         yield policy.everyone
-        for group in (policy.subnets, policy.classes, policy.reservations):
+        for group in (policy.subnets, policy.classes, policy.hosts.special):
             for each in group:
                 yield each.profile
 
@@ -198,20 +198,19 @@ class PolicyResolver(Component):
 
     def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy | None:
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
-        host = reserved = None
+        reservation = reserved = None
         if self._hosts is not None:
             for network in networks:
                 found = self._hosts.of(request, network, relay)
                 if found is not None:
-                    host, reserved = found, self._reserved(found, network)
+                    reservation, reserved = found, self._reserved(found, network)
                 if reserved is not None:
                     break
-        reservation = self._policy.reservations[host] if host is not None else None
         memberships = self.subnets.classes.memberships(request, reservation, relay)
         scope = self.subnets.scope(request, networks, memberships, reserved)
         if scope is None:
             return None
-        key = (link.name, scope, host, memberships)
+        key = (link.name, scope, reservation, memberships)
         policy = self._known.get(key)
         if policy is None:
             if len(self._known) >= MAX_CACHED + 2 * self._plan.scope_count:
@@ -219,9 +218,9 @@ class PolicyResolver(Component):
             policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
         return policy
 
-    def _reserved(self, host: int | None, network: ScopeNumber) -> Address | None:
+    def _reserved(self, host: Reservation, network: ScopeNumber) -> Address | None:
         """Return the reserved address of a host, if it is in this subnet."""
-        address = self._policy.reservations[host].address if host is not None else None
+        address = host.address
         return address if address is not None and self._plan.network_at(address) == network else None
 
     def is_denied(self, request: Message) -> bool:

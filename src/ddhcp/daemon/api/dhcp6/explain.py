@@ -115,7 +115,7 @@ class Explainer:
         """Add what DHCPv6 knows of a MAC address to its explanation for IPv4."""
         mac = chaddr[:MAC_SIZE]
         clients = self._clients_with(mac)
-        found = self._describe(clients, [host for host in self._node.reservations() if mac in host.hardware_addresses])
+        found = self._describe(clients, list(self._node.config.policy.hosts.with_mac(mac)))
         is_unseen_in_ipv4 = not explained["decisions"] and explained["lease"] is None
         if is_unseen_in_ipv4 and (clients or not self._node.subnets.networks()):
             found["because"] += [each for each in explained["because"] if each not in explained["if_nowhere"]]

@@ -1,0 +1,166 @@
+"""The reservations of a policy, indexed once, so that no other part of a node goes through all of them.
+
+A table is immutable: a background thread derives the next one while the event loop reads the current one.
+"""
+
+from __future__ import annotations
+
+import zlib
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from ..primitives.identifiers import Address
+from .address_set import AddressSet
+from .errors import require
+
+if TYPE_CHECKING:
+    from .policy import Reservation
+
+# The first byte of an identifier's key.
+MAC: Final = b"m"
+CLIENT_ID: Final = b"c"
+DUID: Final = b"d"
+PORT: Final = b"p"
+NAME: Final = b"n"
+_BYTE: Final = 0xFF
+
+
+def identifier_keys(host: Reservation) -> list[bytes]:
+    """Return the keys under which a reservation is found in :attr:`HostTable.by_identifier`."""
+    keys = [MAC + mac for mac in host.hardware_addresses]
+    keys += [CLIENT_ID + client_id for client_id in host.client_ids]
+    keys += [DUID + duid for duid in host.duids]
+    keys += [PORT + port for port in host.ports]
+    return keys + [NAME + name.lower() for name in host.hostnames]
+
+
+def is_edge(address: int) -> bool:
+    """Return whether an address ends in .0 or .255."""
+    return address & _BYTE in (0, _BYTE)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class LocalHosts:
+    """The reserved addresses of a node's own file, ascending, which nodes compare by their fingerprints.
+
+    ``fingerprints``: all of them, joined. ``checksums``: at each position, the XOR of the CRCs of those before it.
+    """
+
+    addresses: list[Address]
+    fingerprints: bytes
+    checksums: list[int]
+
+    def checksum(self, first: int, last: int) -> int:
+        """Return the checksum of the reservations from address ``first`` to ``last``."""
+        return self.checksums[bisect_left(self.addresses, first)] ^ self.checksums[bisect_right(self.addresses, last)]
+
+
+def _local_hosts(hosts: Iterable[Reservation]) -> LocalHosts:
+    found = {host.address: host.fingerprint() for host in hosts if host.address is not None and not host.is_shared}
+    addresses, checksums = sorted(found), [0]
+    for address in addresses:
+        checksums.append(checksums[-1] ^ zlib.crc32(found[address]))
+    return LocalHosts(addresses, b"".join([found[address] for address in addresses]), checksums)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HostTable:
+    """Indices of ``reservations``. Build one with :func:`host_table`, or derive it with :meth:`replacing`.
+
+    ``by_identifier``: by :func:`identifier_keys`, in the order of ``reservations``.
+    ``addresses``: the keys of ``by_address``, ascending. ``edges``: those for which :func:`is_edge` holds.
+    ``special``: those that are not :attr:`~Reservation.is_plain`; :meth:`replacing` adds to the end.
+    ``rivals``: those that share an identifier or address with another, in order.
+    """
+
+    reservations: tuple[Reservation, ...] = ()
+    by_identifier: dict[bytes, tuple[Reservation, ...]] = field(default_factory=dict)
+    by_address: dict[Address, Reservation] = field(default_factory=dict)
+    addresses: list[Address] = field(default_factory=list)
+    edges: list[Address] = field(default_factory=list)
+    special: tuple[Reservation, ...] = ()
+    rivals: tuple[Reservation, ...] = ()
+    local: LocalHosts = field(default_factory=lambda: _local_hosts(()))
+
+    def with_mac(self, mac: bytes) -> tuple[Reservation, ...]:
+        """Return the reservations that list a MAC address."""
+        return self.by_identifier.get(MAC + mac, ())
+
+    def addresses_in(self, first: int, last: int) -> list[Address]:
+        """Return the reserved addresses from ``first`` to ``last``, ascending."""
+        return self.addresses[bisect_left(self.addresses, first) : bisect_right(self.addresses, last)]
+
+    def addresses_outside(self, known: AddressSet) -> list[Address]:
+        """Return the reserved addresses that are not in ``known``, ascending."""
+        return [address for first, last in known.gaps(0, 0xFFFFFFFF) for address in self.addresses_in(first, last)]
+
+    def count(self, first: int, last: int, *, skips_edges: bool = False) -> int:
+        """Return the number of reserved addresses from ``first`` to ``last``."""
+        edges = bisect_right(self.edges, last) - bisect_left(self.edges, first) if skips_edges else 0
+        return bisect_right(self.addresses, last) - bisect_left(self.addresses, first) - edges
+
+    def replacing(
+        self, removed: Sequence[Reservation], added: Sequence[Reservation], result: tuple[Reservation, ...]
+    ) -> HostTable:
+        """Return the table of ``result``, which is this one's reservations without ``removed`` and with ``added``.
+
+        Both must be shared reservations without rivals. The indices are copied, but only these are looked at.
+        """
+        by_identifier, by_address = self.by_identifier.copy(), self.by_address.copy()
+        addresses, edges = self.addresses.copy(), self.edges.copy()
+        for host in removed:
+            for key in identifier_keys(host):
+                require(len(by_identifier.pop(key)) == 1, "a reservation that is removed alone has no rival")
+            if host.address is not None:
+                del by_address[host.address]
+                del addresses[bisect_left(addresses, host.address)]
+                if is_edge(host.address):
+                    del edges[bisect_left(edges, host.address)]
+        for host in added:
+            for key in identifier_keys(host):
+                require(key not in by_identifier, "a reservation that is added alone has no rival")
+                by_identifier[key] = (host,)
+            if host.address is not None:
+                require(host.address not in by_address, "a reservation that is added alone has a free address")
+                by_address[host.address] = host
+                addresses.insert(bisect_left(addresses, host.address), host.address)
+                if is_edge(host.address):
+                    edges.insert(bisect_left(edges, host.address), host.address)
+        gone = {host for host in removed if not host.is_plain}
+        special = [host for host in self.special if host not in gone] if gone else list(self.special)
+        special += [host for host in added if not host.is_plain]
+        return HostTable(result, by_identifier, by_address, addresses, edges, tuple(special), self.rivals, self.local)
+
+
+def host_table(reservations: tuple[Reservation, ...]) -> HostTable:
+    """Index all reservations."""
+    by_identifier: dict[bytes, tuple[Reservation, ...]] = {}
+    repeated: dict[bytes, list[Reservation]] = {}
+    by_address: dict[Address, Reservation] = {}
+    rivals: set[Reservation] = set()
+    for host in reservations:
+        for key in identifier_keys(host):
+            if key in by_identifier:
+                repeated.setdefault(key, [by_identifier[key][0]]).append(host)
+            else:
+                by_identifier[key] = (host,)
+        if host.address is not None:
+            if host.address in by_address:
+                rivals.update((host, by_address[host.address]))
+            by_address[host.address] = host
+    for key, hosts in repeated.items():
+        by_identifier[key] = tuple(hosts)
+        rivals.update(hosts)
+    addresses = sorted(by_address)
+    return HostTable(
+        reservations,
+        by_identifier,
+        by_address,
+        addresses,
+        [address for address in addresses if is_edge(address)],
+        tuple(host for host in reservations if not host.is_plain),
+        tuple(host for host in reservations if host in rivals) if rivals else (),
+        _local_hosts(reservations),
+    )

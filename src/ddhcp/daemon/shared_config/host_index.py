@@ -1,0 +1,107 @@
+"""Finds shared reservations by what they claim, whether or not they are in force. A change updates only its own."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, insort
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+from typing import Any, Final
+
+from ...settings import dhcp
+from . import dual_stack
+from .entries import DENY, RESERVATION, try_parse
+from .records import EMPTY, IPV6, RecordMap, Values
+
+Claim = bytes | int | str  # an identifier of any kind, an IPv4 address, or a key without its number
+_BINARY: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID)
+
+
+def claims_of(key: str, fields: Mapping[str, Any]) -> set[Claim]:
+    """Return what a reservation claims. Two that have no claim in common cannot clash, unless in IPv6."""
+    found: set[Claim] = {value for setting in _BINARY for value in fields.get(setting.name, ())}
+    found.update(name.lower().encode() for name in fields.get(dhcp.HOST_CALLED.name, ()))
+    if isinstance(address := fields.get(dhcp.HOST_ADDRESS.name), IPv4Address):
+        found.add(int(address))
+    return found | {key.partition(" #")[0]}
+
+
+def whole(key: str, values: Values) -> Any:
+    """Parse a shared reservation with its IPv6 part; None if there is no valid one."""
+    if IPV6 + key not in values:
+        return try_parse(key, values.get(key))
+    parts = {each: fields for each in (key, IPV6 + key) if (fields := try_parse(each, values.get(each)))}
+    return dual_stack.join(parts).get(key)
+
+
+def is_listed(key: str, values: Values) -> bool:
+    """Whether a key is that of a valid reservation with a MAC address."""
+    return key.startswith(RESERVATION) and bool((whole(key, values) or {}).get(dhcp.HOST_MAC.name))
+
+
+@dataclass(frozen=True, slots=True)
+class HostIndex:
+    """The keys of the reservations in ``shared``; one key stands for both the IPv4 and the IPv6 part.
+
+    ``listed``: those for which :func:`is_listed` holds, ascending.
+    ``context``: the entries that can affect whether a reservation is valid, other than by its claims. They are all but
+    the denials and reservations, plus the reservations that assign a class, as a class may exist for them alone.
+    """
+
+    shared: RecordMap
+    claimants: dict[Claim, tuple[str, ...]]
+    listed: list[str]
+    context: set[str]
+
+    @staticmethod
+    def of(shared: RecordMap) -> HostIndex:
+        """Index all entries."""
+        return HostIndex(EMPTY, {}, [], set())._updated(shared, shared.values)
+
+    def following(self, shared: RecordMap) -> HostIndex:
+        """Return the index of a later state of the records."""
+        changed = shared.changed_since(self.shared.digests)
+        return self.of(shared) if changed is None else self._updated(shared, changed)
+
+    def entries_of(self, devices: Iterable[bytes]) -> Values:
+        """Return the entries that an edit of the reservations of these MAC addresses or DUIDs has to consider."""
+        claims = (claim for device in devices for claim in (device, RESERVATION + device.hex(":")))
+        keys, values = {key for claim in claims for key in self.claimants.get(claim, ())}, self.shared.values
+        return {part: values[part] for key in sorted(keys) for part in (key, IPV6 + key) if part in values}
+
+    def claims(self, key: str) -> set[Claim]:
+        """Return what the parts of a shared reservation claim."""
+        return {claim for fields in self._parts(key) for claim in claims_of(key, fields)}
+
+    def _parts(self, key: str) -> list[Mapping[str, Any]]:
+        values = self.shared.values
+        return [try_parse(part, values[part]) or {} for part in (key, IPV6 + key) if part in values]
+
+    def _updated(self, shared: RecordMap, changed: Iterable[str]) -> HostIndex:
+        result = HostIndex(shared, self.claimants.copy(), self.listed.copy(), self.context.copy())
+        hosts = set()
+        for key in changed:
+            if key.removeprefix(IPV6).startswith(RESERVATION):
+                hosts.add(key.removeprefix(IPV6))
+            elif key in shared.values and not key.startswith(DENY):
+                result.context.add(key)
+            else:
+                result.context.discard(key)
+        for key in sorted(hosts):
+            result._replace(key, self)
+        return result
+
+    def _replace(self, key: str, before: HostIndex) -> None:
+        old, new, values = before.claims(key), self.claims(key), self.shared.values
+        for claim in old - new:
+            if others := tuple(each for each in self.claimants.pop(claim) if each != key):
+                self.claimants[claim] = others
+        for claim in new - old:
+            self.claimants[claim] = (*self.claimants.get(claim, ()), key)
+        if is_listed(key, before.shared.values):
+            del self.listed[bisect_left(self.listed, key)]
+        if is_listed(key, values):
+            insort(self.listed, key)
+        self.context.difference_update((key, IPV6 + key))
+        if any(dhcp.HOST_CLASSES.name in fields for fields in self._parts(key)):
+            self.context.update(part for part in (key, IPV6 + key) if part in values)

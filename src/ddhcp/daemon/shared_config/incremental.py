@@ -1,0 +1,96 @@
+"""Applies a change of reservations at a cost in proportion to it, with the result that ``overlay`` would have.
+
+A reservation that shares no identifier or address with another is valid or not whatever the others are. So ``overlay``
+checks and builds the changed ones without the others, and they are then put in their places. Any other change, and
+every conflict and refusal, is left to ``overlay`` with all entries.
+"""
+
+from __future__ import annotations
+
+import copy
+from bisect import bisect_left
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ...core import Pool
+from ...core.policy import Policy, Reservation
+from ...settings import Entry, Settings, dhcp
+from .entries import RESERVATION, table_key
+from .host_index import HostIndex, claims_of
+from .overlay import Build, Effective, overlay, position_of
+from .records import IPV6, RecordMap, is_entry
+
+
+class OwnHosts:
+    """What the reservations in a node's own ``settings`` claim. ``context`` has only those that assign a class."""
+
+    def __init__(self, settings: Settings) -> None:
+        hosts = settings.all_of(dhcp.RESERVATION)
+        self.settings = settings
+        self.claims = {x for host in hosts for x in claims_of(table_key(dhcp.RESERVATION, host), host.values)}
+        self.context = _with_hosts(settings, settings.having(dhcp.RESERVATION, dhcp.HOST_CLASSES))
+
+
+def _with_hosts(settings: Settings, hosts: Sequence[Entry]) -> Settings:
+    result = copy.copy(settings)
+    result.entries = settings.entries | {dhcp.RESERVATION.name: tuple(hosts)}
+    return result
+
+
+def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnHosts, build: Build) -> Effective | None:
+    """Return the configuration with the records of ``after``; None if it has to be built from all entries."""
+    old, new = before.shared, after.shared
+    changed = new.changed_since(old.digests)
+    if changed is None or current.is_outdated or current.rejected:  # a change can make a rejected entry valid
+        return None
+    keys = {key for key in changed if is_entry(key) and (key in old.values or key in new.values)}
+    if not all(_stands_alone(key, index, local) for key in keys for index in (before, after)):
+        return None
+    added = {key for key in keys if key in new.values}
+    excerpt = RecordMap({key: new.records[key] for key in sorted(after.context | added)})
+    trial = overlay(local.context, excerpt, build)
+    if trial.rejected or _apart_from_hosts(trial) != _apart_from_hosts(current):  # as when a link has changed
+        return None
+    return _spliced(current, trial, new, keys)
+
+
+def _stands_alone(key: str, index: HostIndex, local: OwnHosts) -> bool:
+    """Whether an entry is, or would be, a reservation on which no other entry depends."""
+    if not key.startswith(RESERVATION) or key in index.context or IPV6 + key in index.shared.values:
+        return False
+    return all(claim not in local.claims and len(index.claimants[claim]) == 1 for claim in index.claims(key))
+
+
+def _apart_from_hosts(effective: Effective) -> object:
+    pool, policy = effective.config.pool, effective.config.policy
+    home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
+    return replace(effective.config, pool=home, policy=Policy()), policy.serves_prefix, policy.serves_links
+
+
+def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[str]) -> Effective | None:
+    """Replace the reservations ``keys`` by those that ``trial`` has built. None if one of them concerns IPv6."""
+    policy, own = current.config.policy, len(current.local.all_of(dhcp.RESERVATION))
+    order, hosts = list(current.order), list(policy.reservations)
+    tables = list(current.settings.all_of(dhcp.RESERVATION))
+    removed: list[Reservation] = []
+    added: list[Reservation] = []
+    for key in keys:
+        if key in current.shared.values:
+            at = bisect_left(order, position_of(current.shared, key, key))
+            del order[at], tables[own + at]
+            removed.append(hosts.pop(own + at))
+    built = zip(trial.settings.all_of(dhcp.RESERVATION), trial.config.policy.reservations, strict=True)
+    for position, (table, host) in zip(trial.order, (each for each in built if each[0].is_shared), strict=True):
+        if position[-1] in keys:
+            at = bisect_left(order, position)
+            order.insert(at, position)
+            tables.insert(own + at, table)
+            hosts.insert(own + at, host)
+            added.append(host)
+    if any(host.address6 is not None or host.prefix6 is not None for host in (*removed, *added)):
+        return None
+    result = tuple(hosts)
+    policy = replace(policy, reservations=result, hosts=policy.hosts.replacing(removed, added, result))
+    home = replace(current.config.pool, more=())
+    config = replace(current.config, pool=home.including(policy.spans(home.spans)), policy=policy)
+    return replace(current, shared=shared, settings=_with_hosts(current.settings, tables), config=config, order=order)
