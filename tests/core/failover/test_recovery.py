@@ -570,3 +570,18 @@ def test_a_server_that_was_stopped_learns_the_renewals_that_it_missed():
     lan.start(0)
     lan.run_for(1000)
     assert not lan.logged("lease-expired")
+
+
+@pytest.mark.parametrize("partner_restarts", [False, True])
+def test_a_block_that_was_released_after_a_backup_is_usable_after_the_lead_time_of_its_restore(partner_restarts):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    for client in lan.arrive(100):
+        lan.give_back(client, at=0)
+    backup = lan.disks[1].copy()
+    lan.run_for(3000)
+    if partner_restarts:
+        lan.start(0)
+        lan.run_for(LONG_S)
+    lan.restart(1, backup)
+    lan.run_for(700)
+    assert len(lan.arrive(126)) == 126

@@ -247,6 +247,14 @@ class PeerClaims(Component):
         self._table.apply(index, BlockEvent.RELEASED)
         self._arbitration.forget_owner(index, now, is_free=True)
 
+    def on_set_dropped(self, index: BlockIndex, peer: Peer, now: float) -> None:
+        """Forget a stored or relayed claim of an empty block whose owner says that it no longer stores the block."""
+        # The owner releases the block and restarts; this node is restored from an older backup, and would convince
+        # the owner that it has lost its disk.
+        block = self._table.get(index)
+        if block is not None and block.is_relayed and block.is_claimed_by(peer.address):
+            self._on_released(index, peer, now)
+
     def _on_released(self, index: BlockIndex, peer: Peer, now: float) -> None:
         block = self._table.get(index)
         if block is None:

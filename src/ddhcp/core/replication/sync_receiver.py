@@ -13,6 +13,7 @@ from ..ownership.peer_claims import PeerClaims
 from ..records import StoredMember, StoredReplicaSet
 from ..state.blocks import TRANSIT_S, BlockState
 from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
 from ..state.lease import LEASED, SELF
 from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
 from .data_loss import DataLoss
@@ -83,6 +84,7 @@ class SyncReceiver(Component):
             self._replica_sets.note_refusal(replicas, peer.address, now)
         else:
             self._drop(replicas)
+            self._peer_claims.on_set_dropped(index, peer, now)
 
     def _is_needed(self, index: BlockIndex) -> bool:
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
@@ -163,7 +165,10 @@ class SyncReceiver(Component):
         if is_relearning:
             sets.join(replicas, SELF, now)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
-            sets.join(replicas, SELF, None if sets.was_dropped(replicas) else self._data_loss.lost_by())
+            lost_at = self._data_loss.lost_by()
+            is_intact = sets.was_dropped(replicas) or lost_at + with_margin_s(self._times.longest_s(index)) < now
+            sets.join(replicas, SELF, None if is_intact else lost_at)
+            sets.note_intact(replicas, SELF, is_intact)
         sets.resynchronise(replicas, now)
         return replicas
 
