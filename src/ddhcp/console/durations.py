@@ -1,8 +1,9 @@
-"""Parse and format durations such as "5m", "1 hour" and "1h30m"."""
+"""Parse and format durations such as "5m", "1 hour" and "1h30m", and format instants."""
 
 from __future__ import annotations
 
 import re
+import time
 
 _MAX_DIGITS = 10  # enough for 32 bits
 _MAX_TEXT = 40
@@ -52,3 +53,8 @@ def duration(seconds: float | None) -> str:
         if left >= size:
             return f"{sign}{left // size}{unit} {left % size // smaller_size:02d}{smaller}"
     return f"{sign}{left}s"
+
+
+def date_and_time(at: float) -> str:
+    """Format a Unix time as date and time."""
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))

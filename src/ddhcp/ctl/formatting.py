@@ -7,7 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from ..console.durations import duration
+from ..console.durations import date_and_time, duration
 
 if TYPE_CHECKING:
     from rich.console import Console, Group, RenderableType
@@ -58,11 +58,6 @@ def clock(at: float) -> str:
     then, now = time.localtime(at), time.localtime()
     is_today = (then.tm_year, then.tm_yday) == (now.tm_year, now.tm_yday)
     return time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S", then)
-
-
-def date_and_time(at: float) -> str:
-    """Format a Unix time as date and time."""
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
 
 
 def count(value: object) -> str:

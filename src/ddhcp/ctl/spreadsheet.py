@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TextIO
 
+from ..console.durations import date_and_time
 from ..control_protocol.ipv6_subjects import prefix_text, read_prefix
 from ..settings.addresses import read_ipv4, read_mac
 from ..settings.toml_syntax import decode
 from .connection import CtlError
-from .formatting import date_and_time
 
 MAX_ROWS = 32_768  # the entries of the shared configuration
 MAX_ERRORS = 20  # bad rows that are listed

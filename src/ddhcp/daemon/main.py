@@ -36,6 +36,7 @@ from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
+from .process.memory import settle_heap
 from .process.privileges import Identity, create_directories, drop_privileges, find_identity, require_net_admin
 from .process.sd_notify import ServiceManager
 from .process.start_notes import report_start
@@ -47,7 +48,6 @@ from .shared_config.storage import ConfigFile
 if TYPE_CHECKING:
     from .registry import RegistryClient
 
-GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
 _DEFAULT_PID_FILE = "ddhcp.pid"
 
 
@@ -188,14 +188,9 @@ def _preload_modules(settings: Settings, identity: Identity) -> None:
     """Preload lazily imported modules, which may be unreadable after dropping privileges."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
-    if settings[schema.KEY_FILE] is not None:  # for config-apply
-        import difflib  # noqa: F401
-        import tomllib  # noqa: F401
     if settings.file or settings[schema.KEY_FILE] is not None:  # a reload or a peer can turn dynamic DNS or DHCPv6 on
-        from .names import config, service  # noqa: F401
         from .process.preload import preload_if_unreadable
 
-        config.preload()
         preload_if_unreadable(identity)
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
@@ -208,17 +203,7 @@ def _on_ready(background: Daemonizer | None, service: ServiceManager) -> None:
     if background is not None:
         background.ready()
     service.ready()
-    _tune_gc()
-
-
-def _tune_gc() -> None:
-    """Freeze existing objects and raise the garbage collector's thresholds.
-
-    Packet handling creates no cycles, but its allocations trigger collections that would scan every lease.
-    """
-    gc.freeze()
-    gc.set_threshold(*GC_THRESHOLDS)
-    gc.enable()
+    settle_heap()
 
 
 def _http(settings: Settings) -> Callable[[Loop], None]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -84,12 +83,6 @@ def names_config(settings: Settings) -> NamesConfig:
             raise
         return replace(config, key_error=str(error))  # it matters only if dynamic DNS is turned on later
     return replace(config, key=key)
-
-
-def preload() -> None:
-    """Import what dynamic DNS needs, in case it is turned on after the daemon has dropped its privileges."""
-    with contextlib.suppress(ModuleNotFoundError):
-        from .ddns import updates  # noqa: F401
 
 
 def _read_key(path: str) -> TsigKey:

@@ -1,0 +1,51 @@
+"""A DHCPv4 server loads no module of a feature that is off, since code is most of an idle daemon's memory."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from test_platforms import FROM_SOURCE, flags, lease, links, running  # noqa: F401
+
+pytestmark = pytest.mark.netns
+
+REPORT = "import atexit, sys; old = {*sys.modules}; atexit.register(lambda: print('modules', *{*sys.modules} - old)); "
+UNUSED_STANDARD = {"_hashlib", "asyncio", "csv", "decimal", "difflib", "email", "http", "ssl", "subprocess", "tempfile"}
+UNUSED_PARTS = {"answers", "ctl", "ddns", "dhcp6", "http", "migrate", "plan", "registry", "sim", "testbed"}
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("links")
+@pytest.mark.parametrize("user", [[], ["--user", "root"]], ids=["plain", "user"])  # root can read every module
+def test_a_server_with_a_file_and_a_key(user: list[str], tmp_path: Path) -> None:
+    (tmp_path / "ddhcp.toml").write_text('dhcp.lease-time = "1h"\n')
+    (tmp_path / "key").write_text("a key for all of these nodes")
+    (tmp_path / "key").chmod(0o600)
+    files = ["-F", str(tmp_path / "ddhcp.toml"), "--key-file", str(tmp_path / "key")]
+    with running([sys.executable, "-c", REPORT + FROM_SOURCE, *flags(tmp_path), *files, *user], tmp_path / "log"):
+        lease()
+    loaded = set((tmp_path / "log").read_text().rpartition("modules ")[2].split())
+    assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names == {"ddhcp"}
+    assert loaded & UNUSED_STANDARD == set()
+    assert {name for name in loaded if name.startswith("ddhcp.") and UNUSED_PARTS & set(name.split("."))} == set()
+
+
+def loaded_after(program: str) -> set[str]:
+    command = [sys.executable, "-c", f"{program}\nimport sys; print(*sys.modules)"]
+    return set(subprocess.run(command, capture_output=True, text=True, check=True).stdout.split())
+
+
+def test_http_loads_no_terminal_library() -> None:
+    assert "rich" not in loaded_after("import ddhcp.daemon.http.uvicorn_runner")
+
+
+@pytest.mark.usefixtures("isolated")
+def test_a_user_who_cannot_read_the_modules_gets_them_preloaded() -> None:
+    loaded = loaded_after(
+        "from ddhcp.daemon.process import preload, privileges\n"
+        "preload._can_read = lambda *_: False\n"
+        "preload.preload_if_unreadable(privileges.Identity('nobody', 65534, 65534))"
+    )
+    assert {"difflib", "tomllib", "dns.update", "ddhcp.daemon.names.service", "ddhcp.dhcp6.options"} <= loaded
