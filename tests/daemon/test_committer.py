@@ -168,7 +168,7 @@ def test_a_failing_commit_does_not_block_shutdown(tmp_path: Path, writer: type[W
 
 
 @pytest.mark.parametrize(
-    ("processors", "megabytes", "addresses"), [({0}, 4096, 65536), ({0, 1}, 256, 65536), ({0, 1}, 4096, 256)]
+    ("processors", "megabytes", "addresses"), [({0}, 4096, 65536), ({0, 1}, 256, 65536), ({0, 1}, 4096, 16384)]
 )
 def test_a_small_machine_or_pool_has_no_second_process(
     monkeypatch: pytest.MonkeyPatch, processors: set[int], megabytes: int, addresses: int

@@ -40,7 +40,7 @@ def links(isolated: None) -> Iterator[None]:
         run("ip", "link", "add", ours, "type", "veth", "peer", "name", theirs)
         for name in (ours, theirs):
             run("ip", "link", "set", name, "up")
-    run("ip", "address", "add", "10.0.0.1/20", "dev", "client0")
+    run("ip", "address", "add", "10.0.0.1/16", "dev", "client0")  # large enough for a writer process
     run("ip", "address", "add", "192.168.1.1/24", "dev", "lan0")
     yield
     for name in pairs:

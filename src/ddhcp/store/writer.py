@@ -27,7 +27,7 @@ from .database import Handover, SqliteStore
 
 RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succeeds
 SMALL_BYTES = 512 << 20  # hosts with less RAM count as small
-SMALL_POOL = 2048  # addresses; a thread, too, writes the leases of all of them within a second
+SMALL_POOL = 16384  # addresses; a thread, too, writes the leases of all of them within a few seconds
 _NAME = "ddhcp-store"  # the process name
 _SIZE = struct.Struct("@Q")
 _MAX_MESSAGE_BYTES = 1 << 16
