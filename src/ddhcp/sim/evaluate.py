@@ -41,7 +41,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the missing simulations, then write docs/evaluation.md. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
-    add("--sizes", type=_integers, default=(10, 100), help="numbers of nodes, with commas (default 10,100)")
+    add("--sizes", type=_integers, default=(10, 50), help="numbers of nodes, with commas (default 10,50)")
     add("--losses", type=_shares, default=(0.0, 0.1, 0.3), help="packet loss rates, with commas (default 0,0.1,0.3)")
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
     add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import json
-import platform
-import statistics
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from ...core import node
+from ... import __version__
 from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
 
 SIZES = (10, 100, 1000)  # of the whole grid
@@ -29,22 +27,29 @@ PLOTS = (
 _INTRODUCTION = f"""\
 # Evaluation
 
-[Simulated](simulator.md) swarms of ddhcp nodes ("ours"), of classic nodes, and of half of each ("mixed"). Classic nodes
-are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
+[Simulated](simulator.md) swarms of ddhcp {__version__} ("ours"), of classic nodes, and of half of each ("mixed").
+Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement,
+whose results depend on the seeds and not on the machine.
 
 ## Scenario
 
 Nodes boot within a minute, and their clients arrive within two. After five idle minutes the node with the most leases
 fails, and its clients roam. Then the swarm is partitioned for 150 s while a quarter of the clients roam. Timers have
-their defaults (leases of 300 s), and the pool is four times as large as needed. With {LARGE:,} nodes the idle phase
-lasts {LARGE_QUIET_S:.0f} s, and the run ends {LARGE_HEALING_S:.0f} s after the partition.
+their defaults (leases of 300 s), and the pool is four times as large as needed.
+
+Messages are those between nodes until the clients have arrived, start-up included. Latency is the median wait for a
+lease. Idle packets are the multicasts of all nodes together. In a mixed swarm, the node that fails may be of either
+kind.
 """
+_LARGE_SWARMS = (
+    f"With {LARGE:,} nodes the idle phase lasts {LARGE_QUIET_S:.0f} s, and the run ends {LARGE_HEALING_S:.0f} s after "
+    "the partition.\n"
+)
 
 
-def cell_text(values: Sequence[float | None], form: str) -> str:
-    """Format the median of several simulation runs; a run without a value counts as 'never'."""
-    known = [value for value in values if value is not None]
-    return form.format(statistics.median(known)) if 2 * len(known) > len(values) else "never"
+def cell_text(values: Sequence[float], form: str) -> str:
+    """Format the range of several simulation runs. A median would hide a duplicate or a loss in one of them."""
+    return " to ".join(dict.fromkeys((form.format(min(values)), form.format(max(values)))))
 
 
 def _runs(paths: Iterable[Path]) -> list[dict[str, Any]]:
@@ -87,7 +92,7 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
     ours = sum(run["duplicate_address_seconds"] for run in runs)
     lines = [
         "## Random faults with classic nodes", "",
-        "The [simulator](simulator.md) draws each swarm and its faults from a seed.",
+        "The [simulator](simulator.md) draws the timers and faults of each swarm from a seed.",
         f"{len(runs)} seeds, {sum(run['nodes'] for run in runs)} nodes, of them "
         f"{sum(run['classic'] for run in runs)} classic. Address-seconds with two clients in which no classic node had",
         f"a part: {ours:.0f}. The others:", "",
@@ -101,11 +106,10 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
 
 def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
     """Write docs/evaluation.md. ``campaign``: the lines about simulations with random faults."""
-    build = "a compiled" if str(node.__file__).endswith(".so") else "an interpreted"
     lines = [
         _INTRODUCTION,
-        f"Medians of {_seeds(results)}; {sum(m.took_s for m in results):.0f} s of CPU time with Python "
-        f"{platform.python_version()} and {build} core.", "",
+        *([_LARGE_SWARMS] if any(m.nodes >= LARGE for m in results) else []),
+        f"Each cell gives the range of {_seeds(results)}.", "",
         "| nodes | clients | kind | packets lost | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
         "| --- | --- | --- | --- |" + " --- |" * len(_COLUMNS),
     ]  # fmt: skip
