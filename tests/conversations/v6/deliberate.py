@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from conversations.comparison import Deliberate, Difference
-from ddhcp.core.clients.dhcp6.replies import UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
+from ddhcp.core.clients.dhcp6.retries import UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
 
 _INTERIM_S = 120
 

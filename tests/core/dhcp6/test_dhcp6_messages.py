@@ -269,3 +269,24 @@ def test_an_ia_without_any_pool_does_not_hasten_the_renewals():
     client = server(replace(SUBNET, is_dynamic=False)).client()
     assert client.boot() == client.renew() != []
     assert client.reply.ias[1].t1_s == LEASE_S // 2
+
+
+def test_a_client_that_finds_a_pool_full_asks_less_and_less_often():
+    lan = server(SMALL)
+    first, second, late = lan.client(), lan.client(), lan.client()
+    assert [len(client.boot()) for client in (first, second, late)] == [2, 2, 1]
+
+    def t1_s():
+        return max(each.t1_s for each in late.reply.ias)
+
+    waits_s = []
+    for _ in range(6):
+        waits_s.append(t1_s())
+        lan.run_for(t1_s())
+        assert len(late.renew()) == 1
+    assert waits_s[0] == 60
+    assert waits_s[3] > 1.9 * waits_s[2] > 200
+    assert waits_s[4:] == [LEASE_S // 16] * 2
+    assert (len(late.boot()), t1_s()) == (1, 60), "a restart begins the back-off again"
+    first.send(c.RELEASE)
+    assert (len(late.renew()), t1_s()) == (2, LEASE_S // 2)

@@ -17,11 +17,9 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ..replies import configured_timers
 from .client_policy import Policies6, Terms
+from .retries import Retries
 from .transaction import Association, Transaction
 
-# A client asks again for an IA that got nothing when it renews its other ones, so their T1 is at most this.
-WITHDRAWN_RETRY_S: Final = 15
-UNSERVED_RETRY_S: Final = 60
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
 _UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
@@ -35,6 +33,7 @@ class Replies6(Component):
         super().__init__(state)
         self._policies = policies
         self._duid, self._duid_of = b"", NO_PEER
+        self._retries = Retries()
 
     @property
     def server_id(self) -> bytes:
@@ -58,10 +57,10 @@ class Replies6(Component):
                 leases.insert(0, self._lease(each, terms, now))
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
-            elif each.pool and (each.withdrawn or transaction.commits):
-                t1_s = min(t1_s, WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S)
             if leases or each.status is not None:
                 ias.append(Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
+        if bound and transaction.commits:
+            t1_s = self._retries.t1_s(transaction, t1_s, now)
         for ia in ias:
             if any(lease.valid_s for lease in ia.leases):
                 ia.t1_s, ia.t2_s = t1_s, t2_s

@@ -1,0 +1,40 @@
+"""Time the next attempt of a client that got only some of its IAs.
+
+It asks for the others again only when it renews, so their T1 is shortened: much at first, since a claim or a loan takes
+seconds, and less the longer a pool stays full.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from ....dhcp6 import constants as c
+from ...state.limits import remember
+from .transaction import Transaction
+
+WITHDRAWN_RETRY_S: Final = 15
+UNSERVED_RETRY_S: Final = 60
+RETRIES_PER_T1: Final = 8  # once the back-off has reached its limit
+MAX_UNSERVED: Final = 16384  # IAs; the one that asked least recently is forgotten, and its back-off begins again
+
+
+class Retries:
+    """Remembers since when IAs have got nothing."""
+
+    def __init__(self) -> None:
+        self._since: OrderedDict[bytes, float] = OrderedDict()  # by identity
+
+    def t1_s(self, transaction: Transaction, usual_s: int, now: float) -> int:
+        """Return the T1 of a Reply that grants something. The client waits as long as it has waited already."""
+        t1_s, longest_s = usual_s, max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
+        for each in transaction.associations:
+            if each.slot:
+                self._since.pop(each.identity, None)
+            elif each.pool:
+                is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
+                since = self._since.get(each.identity, now) if is_renewal else now
+                remember(self._since, each.identity, since, MAX_UNSERVED)
+                shortest_s = WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S
+                t1_s = min(t1_s, longest_s, max(shortest_s, int(now - since)))
+        return t1_s
