@@ -150,3 +150,38 @@ def test_a_server_does_not_keep_borrowing_an_address_that_only_its_partner_may_l
     lan.edit(Policy(ranges=(AddressRange(held, held),)), at=0)
     assert lan.tell(c.DISCOVER, 2, at=0) == []
     assert lan.nodes[0].statistics()["direct.send_locate"] < 10
+
+
+HOSTS = tuple(Reservation((mac(100 + n),), address=LOW.first + n) for n in range(0, 40, 4))
+ANOTHER = Reservation((mac(99),), address=HIGH.last)
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_hosts_keep_their_reservations_in_a_range_when_another_is_added_during_an_outage(survivor):
+    lan = WatchedLan(2, policy=Policy(ranges=(LOW,), reservations=HOSTS))
+    assert len(lan.arrive(20)) == 20
+    lan.kill(1 - survivor)
+    lan.edit(Policy(ranges=(LOW,), reservations=(*HOSTS, ANOTHER)), at=survivor)
+    lan.edit(Policy(ranges=(LOW, HIGH), reservations=(*HOSTS, ANOTHER)), at=survivor)
+    assert [lan.join(100 + n) for n in range(0, 40, 4)] == [host.address for host in HOSTS]
+
+
+def test_an_address_that_is_reserved_anew_beyond_a_partition_goes_to_one_host():
+    lan = WatchedLan(2, policy=Policy(ranges=(LOW,), reservations=HOSTS))
+    assert len(lan.arrive(20)) == 20
+    lan.partition()
+    lan.run_for(80)
+    others = tuple(Reservation((mac(200 + n),), address=LOW.first + n) for n in range(0, 40, 4))
+    lan.edit(Policy(ranges=(LOW,), reservations=others), at=0)
+    granted = {lan.join(200 + n, 0) for n in range(0, 40, 4)} & {host.address for host in HOSTS}
+    assert len(granted) < len(HOSTS), "those that the partner allocates are left to it"
+
+
+def test_a_host_that_boots_with_a_free_address_gets_its_reservation_while_partners_differ():
+    host = Reservation((mac(100),), address=HIGH.first)
+    lan = WatchedLan(2, policy=Policy(ranges=(LOW,), reservations=(host,)))
+    taken = {lan.held[client] for client in lan.arrive(4)}
+    lan.edit(Policy(ranges=(LOW,), reservations=(host, ANOTHER)), at=0)
+    free = next(x for x in range(LOW.first, LOW.last) if x not in taken)
+    assert lan.kinds(c.REQUEST, 100, o50=free) == {c.NAK}
+    assert lan.join(100) == host.address

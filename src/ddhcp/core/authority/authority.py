@@ -12,7 +12,7 @@ from ..identity.peer import Peer
 from ..membership.startup_learning import Learning
 from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
-from ..policy import LONGEST_GRANT_S, Policy
+from ..policy import LONGEST_GRANT_S, Policy, Reservation
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
@@ -30,6 +30,17 @@ SHORTEST_CAPPED_S: Final = 300  # with less time left, the client is better off 
 PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
 
 
+def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reservation]) -> list[Address]:
+    """Return the addresses that are now reserved for another host, of the reservations that nodes compare."""
+    found = []
+    for address, new in after.items():
+        old = before.get(address, new)
+        is_alike = old is new or (old.is_shared and new.is_shared) or old == new
+        if not is_alike and old.fingerprint() != new.fingerprint():
+            found.append(address)
+    return found
+
+
 class Authority(Component):
     """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
@@ -40,6 +51,7 @@ class Authority(Component):
         self._announcer = announcer
         self._logged_limit_s = LONGEST_GRANT_S
         self._reserved_at: dict[Address, float] = {}  # addresses that were reserved since the start
+        self._alike_at: dict[NodeIdentity, float] = {}  # by peer: its last message before an edit, if it agreed then
 
     # --- blocks -----------------------------------------------------------------------------------
 
@@ -252,6 +264,15 @@ class Authority(Component):
         for address in before - after:
             self._reserved_at.pop(address, None)
         self._reserved_at.update(dict.fromkeys(after - before, now))
+        self._reserved_at.update(dict.fromkeys(_reassigned(old.hosts.by_address, new.hosts.by_address), now))
+        if old.slots is not None and new.slots is not None:
+            self._reserved_at.update(dict.fromkeys(_reassigned(old.slots.reserved, new.slots.reserved), now))
+        self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
+
+    def _was_alike(self, peer: Peer) -> bool:
+        """Return whether a peer had this node's configuration when it was last heard."""
+        # Rule 8. A partner dies; the operator adds a host; the hosts that the partner knows must keep their addresses.
+        return not plan_differs(peer) or self._alike_at.get(peer.address) == peer.heard_at
 
     def _is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""
@@ -262,7 +283,7 @@ class Authority(Component):
             return False
         known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
-        return not plan.is_in_ranges(address) or not any(plan_differs(x) or x.heard_at < known_at for x in peers)
+        return not plan.is_in_ranges(address) or all(self._was_alike(x) and x.heard_at >= known_at for x in peers)
 
     def open_reserved(self, address: Address, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""

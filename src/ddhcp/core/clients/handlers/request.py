@@ -62,12 +62,21 @@ class RequestHandler(Component):
             and reserved != address
             and occasion is not SELECTING
             and self._eligibility.misfit(exchange, address) is None
-            and not self._eligibility.is_left_to_partner(exchange, address, occasion, now)
+            and not self._may_be_from_partner(exchange, address, occasion, now)
         ):
             retry = self._exchanges.continuation(exchange, partial(self._check, address, occasion))
             if self._moves.start(exchange, address, reserved, retry, now):
                 return
         self._decide(address, occasion, exchange, now)
+
+    def _may_be_from_partner(self, exchange: Exchange, address: Address, occasion: Occasion, now: float) -> bool:
+        """Return whether a partner that may lack the client's reservation can have granted it ``address``."""
+        if not self._eligibility.is_left_to_partner(exchange, address, occasion, now):
+            return False
+        # A host boots with an address that it remembers from elsewhere, and would get it as a new lease.
+        index = self._context.pool.index_of(address)
+        is_stored_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
+        return occasion is not REBOOTING or is_stored_elsewhere or exchange.owns(self._leases.at(address))
 
     def _decide(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
