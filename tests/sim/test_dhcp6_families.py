@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core.clients.dhcp6.former_prefixes import FormerPrefixes
+from ddhcp.core.inspection.service import ServiceInspection, ServiceView
 from ddhcp.dhcp6 import Message
 from ddhcp.dhcp6 import constants as c
 from ddhcp.sim.addresses import as_text, leasables
@@ -118,3 +119,24 @@ def test_every_invariant_holds_in_a_dual_stack_mesh(seed: int) -> None:
     report, _ = Campaign("mesh-ipv6", {"nodes": 3, "clients": 9, "lease_s": 60}).run(seed)
     assert report.violations == []
     assert report.figures.kept > 0
+
+
+def test_missing_replicas_are_reported_while_another_pool_differs() -> None:
+    wider = replace(ROUTERS, addresses=leasables(DELEGATED, 16, 56))
+    simulation = pair(Fault(EDIT, 100.0, 100.0, (0,), 1), edits=((HOSTS, wider),), without=frozenset({"replication"}))
+    assert "I15" in run(simulation).invariants()
+
+
+def test_an_address_does_not_excuse_health_that_hides_a_router_without_a_prefix(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Router 9 asks for both, with Rapid Commit, so each of its Solicits is answered with an address."""
+    small = replace(ROUTERS, addresses=leasables(DELEGATED, 2, 56))
+
+    def invariants() -> list[str]:
+        setup = PAIR.replaced(lan=Lan((HOSTS, small)), safety_s=600.0)
+        return run(LanSimulation(setup, faults=[arrive(200.0, 4, 6), arrive(300.0, 9)])).invariants()
+
+    assert invariants() == []
+    monkeypatch.setattr(ServiceInspection, "view", lambda self, now, ipv6: ServiceView(None, None, ()))
+    assert invariants() == ["I21"]

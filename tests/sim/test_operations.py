@@ -146,3 +146,37 @@ def test_every_invariant_holds_when_a_mesh_is_edited() -> None:
     for seed in range(2):
         report, _ = Campaign("mesh-edits").run(seed)
         assert report.violations == []
+
+
+@pytest.mark.parametrize("is_ignored", [False, True])
+def test_an_edit_does_not_excuse_a_reservation_that_it_leaves_alone(is_ignored: bool) -> None:
+    before = replace(SEGMENT, reservations=((0, NET + 50),))
+    after = replace(before, reservations=((0, NET + 50), (1, NET + 51)))
+    faults = [Fault(EDIT, 150.0, 150.0, (0,), 1), replace(ARRIVAL, clients=(0,))]
+    simulation = LanSimulation(PAIR.replaced(lan=Lan((before,)), edits=((after,),), safety_s=300.0), faults=faults)
+    deliver = simulation.answer
+
+    def answer(host, message: Message, granter: int) -> None:
+        if is_ignored and message.message_type == c.ACK:
+            message.yiaddr = NET + 119
+        deliver(host, message, granter)
+
+    simulation.answer = answer
+    assert ("I13" in run(simulation).invariants()) == is_ignored
+
+
+@pytest.mark.parametrize(("lease_s", "is_reported"), [(120, False), (200, True)])
+def test_a_new_reservation_excuses_only_the_interim_lease(lease_s: int, is_reported: bool) -> None:
+    setup = PAIR.replaced(edits=((replace(SEGMENT, reservations=((0, NET + 50),)),),), safety_s=400.0)
+    simulation = LanSimulation(setup, faults=[replace(ARRIVAL, clients=(0,)), replace(EDITED, at=300.0, until=300.0)])
+    for host in simulation.ddhcp_hosts():
+        host.reconfigure = lambda config: None
+    deliver = simulation.answer
+
+    def answer(host, message: Message, granter: int) -> None:
+        if message.ciaddr:
+            message.options[c.OPT_LEASE_TIME] = lease_s.to_bytes(4, "big")
+        deliver(host, message, granter)
+
+    simulation.answer = answer
+    assert ("I16" in run(simulation).invariants()) == is_reported

@@ -39,6 +39,7 @@ class Client6(Client):
     def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment) -> None:
         super().__init__(world, number, rng, behaviour)
         self._segment = segment
+        self.is_router = segment.has_prefixes
         self._kind = c6.OPT_IA_PD if segment.has_prefixes else c6.OPT_IA_NA
         self._kinds = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._kind,)
         self._further: dict[int, float] = {}  # its other leases, with their ends
@@ -95,7 +96,7 @@ class Client6(Client):
         return Dhcp6Received(segment.interface, request.encode(), relay, c6.SERVER_PORT, False)
 
     def _type_of(self, message: Message) -> int:
-        is_router = self._kind == c6.OPT_IA_PD  # which neither confirms nor declines a prefix
+        is_router = self.is_router  # which neither confirms nor declines a prefix
         if message.message_type == c.REQUEST:
             return _BY_STATE.get(self.state, c6.REBIND if is_router else c6.CONFIRM)
         return {

@@ -64,6 +64,7 @@ class DdhcpHost(Host):
         self.release: OlderRelease | None = None  # the release that was started last
         self.disk = Disk()
         self.is_stopping = False
+        self.has_exited = False  # by a clean stop whose last commit succeeded
         self.mac_in_id = self.mac
         self.registry: Registry | None = None
         self._rng = rng
@@ -88,7 +89,7 @@ class DdhcpHost(Host):
         if self.is_up:
             return
         self.is_up = True
-        self.is_stopping = False
+        self.is_stopping = self.has_exited = False
         self.is_on_link = self.link_is_up
         self.incarnation += 1
         release = self.release = self.installed
@@ -344,6 +345,7 @@ class DdhcpHost(Host):
         if self._is_committing:
             self.engine.after(0.01, self._finish, incarnation)
             return
+        self.has_exited = not self.disk_fails
         self.crash()
 
     def _commit(self, incarnation: int) -> None:

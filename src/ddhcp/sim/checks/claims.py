@@ -13,7 +13,7 @@ MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for tran
 class ClaimChecker:
     """Compares every lease that a ddhcp node grants with the claims announced for its address block.
 
-    A reserved address needs no claim, since no node gives it to another client (rule 8).
+    A node needs no claim for an address that it reserves, since no node gives it to another client (rule 8).
     """
 
     def __init__(self, observer: Observer, classic: frozenset[int], configurations: Configurations) -> None:
@@ -34,7 +34,7 @@ class ClaimChecker:
     def _check(self, number: int, address: int, lease_s: int) -> None:
         observer = self._observer
         index = observer.setup.block_of(address)
-        if number in self._classic or index is None or self._configurations.is_reserved(address):
+        if number in self._classic or index is None or self._configurations.is_reserved(number, address):
             return
         now = observer.engine.now
         until = max((until for _, until in observer.block(index).claims.values()), default=0.0)

@@ -7,7 +7,7 @@ import math
 from ..addresses import as_text
 from ..client import Client
 from ..observer import Observer
-from ..topology import Segment
+from ..topology import MAX_COUNTED, Segment
 
 IN_FLIGHT_S = 15.0  # an answer that was decided before an edit may wait this long for a slow disk or link
 
@@ -23,23 +23,45 @@ class Configurations:
         self._versions = [{number: x for x in segments for number in x.clients} for segments in versions]
         self._reserved = [{address for x in segments for _, address in x.reservations} for segments in versions]
         self._of_node = dict.fromkeys(range(setup.nodes), 0)
-        self._replaced_at: dict[int, float] = {}  # by version: when it was last replaced on a node
+        self._replaced_at: dict[tuple[int, int], float] = {}  # by node and version: when it was last replaced
+        self._range_edited_at: dict[int, float] = {}  # by client
+        self._reservation_edited_at: dict[int, float] = {}  # by client
         self.edited_at = -math.inf
 
     def edit(self, node: int, version: int) -> None:
         """Record that a node has got another version."""
-        self.edited_at = self._replaced_at[self._of_node[node]] = self._observer.engine.now
-        self._of_node[node] = version
+        former, self._of_node[node] = self._of_node[node], version
+        self.edited_at = self._replaced_at[node, former] = self._observer.engine.now
+        for client, new in self._versions[version].items():
+            old = self._versions[former][client]
+            if old.open_addresses() != new.open_addresses():
+                self._range_edited_at[client] = self.edited_at
+            if old.reserved_for(client) != new.reserved_for(client):
+                self._reservation_edited_at[client] = self.edited_at
+
+    def range_edited_at(self, client: int) -> float:
+        """Return when an edit last changed the addresses that are open to all in a client's segment."""
+        return self._range_edited_at.get(client, -math.inf)
+
+    def reservation_edited_at(self, client: int) -> float:
+        """Return when an edit last added, changed or removed a client's reservation."""
+        return self._reservation_edited_at.get(client, -math.inf)
 
     @property
     def is_uniform(self) -> bool:
         """Whether all nodes that remain have the same version."""
         return len({version for node, version in self._of_node.items() if node not in self._gone}) <= 1
 
-    def ipv6_differs(self, within_s: float) -> bool:
-        """Return whether nodes have different IPv6 segments, or have had within so many seconds."""
-        segments = [self._versions[version].values() for version in self._in_force(within_s)]
-        return len({frozenset(each for each in version if each.is_ipv6) for version in segments}) > 1
+    def partly_known(self, within_s: float) -> frozenset[int]:
+        """Return the IPv6 addresses and prefixes that only some nodes have, or have had within so many seconds.
+
+        A server stores all leases of an IPv4 subnet, but only those of the IPv6 ranges that it has been given.
+        """
+        known = [
+            frozenset(x for segment in set(self._versions[version].values()) for x in _configured6(segment))
+            for version in self._in_force(within_s)
+        ]
+        return frozenset.union(*known) - frozenset.intersection(*known)
 
     def on_node(self, node: int, client: int) -> Segment:
         """Return a client's segment as one node has it."""
@@ -49,24 +71,26 @@ class Configurations:
         """Return a client's segment in each version that a node has or has just had, oldest first."""
         return [self._versions[version][client] for version in self._in_force() if client in self._versions[version]]
 
-    def is_reserved(self, address: int) -> bool:
-        """Return whether some node has a reservation of an address, or has just had one."""
-        return any(address in self._reserved[version] for version in self._in_force())
+    def is_reserved(self, node: int, address: int) -> bool:
+        """Return whether a node has a reservation of an address, or has just had one."""
+        return any(address in self._reserved[version] for version in self._in_force(only=node))
 
-    def _in_force(self, within_s: float = IN_FLIGHT_S) -> list[int]:
+    def _in_force(self, within_s: float = IN_FLIGHT_S, only: int | None = None) -> list[int]:
         if not self._replaced_at:
             return [0]
         since = self._observer.engine.now - within_s
-        return sorted({*self._of_node.values(), *(version for version, at in self._replaced_at.items() if at >= since)})
+        held = [*self._of_node.items(), *(key for key, at in self._replaced_at.items() if at >= since)]
+        return sorted({version for node, version in held if only in (None, node)})
 
     def may_be_moved(self, client: int, address: int) -> bool:
         """Return whether an edit is a reason for some node to take an address from its client."""
         is_edited = self.edited_at > -math.inf
         return is_edited and not all(segment.is_first_choice(client, address) for segment in self.in_force(client))
 
-    def awaits_reservation(self, client: int, address: int) -> bool:
-        """Return whether a node reserves another address for a client, whose lease is then short so that it moves."""
-        return any(segment.reserved_for(client) not in (None, address) for segment in self.in_force(client))
+    def awaits_reservation(self, node: int, client: int, address: int) -> bool:
+        """Return whether a node reserves another address for a client, or has just done so."""
+        segments = [self._versions[version][client] for version in self._in_force(only=node)]
+        return any(segment.reserved_for(client) not in (None, address) for segment in segments)
 
     def acknowledged(self, client: Client) -> None:
         """Check the address in an ACK to a simulated client."""
@@ -74,3 +98,9 @@ class Configurations:
         if segments and not any(segment.allows(client.number, client.address) for segment in segments):
             text = f"c{client.number} gets {as_text(client.address)}, which is reserved or outside its range"
             self._observer.violation("I13", text, address=client.address)
+
+
+def _configured6(segment: Segment) -> list[int]:
+    if not segment.is_ipv6:
+        return []
+    return [*segment.addresses[:MAX_COUNTED], *segment.class_addresses, *(x for _, x in segment.reservations)]

@@ -121,6 +121,7 @@ class IdleChecker:
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
         self._shortest: dict[int, int] | None = None
+        self._prefixes: dict[int, set[bool]] = {}  # by node: whether its announced blocks are in the home prefix
         self._began = (0.0, 0, 0)
         self._held: set[tuple[int, int]] = set()  # (node, block) claims at the start
         self._begun: set[tuple[int, int]] = set()  # claims made since
@@ -128,7 +129,7 @@ class IdleChecker:
 
     def begin(self) -> None:
         """Start the idle period in which the simulated nodes' multicasts are counted."""
-        self._shortest = {}
+        self._shortest, self._prefixes = {}, {}
         now = self._observer.engine.now
         self._held = {
             (number, index)
@@ -143,6 +144,8 @@ class IdleChecker:
         if self._shortest is not None and claims:
             timeout_s = min(timeout_s for _, timeout_s in claims)
             self._shortest[number] = min(timeout_s, self._shortest.get(number, timeout_s))
+            block_count = self._observer.setup.pool.block_count
+            self._prefixes.setdefault(number, set()).update(index < block_count for index, _ in claims)
             self._begun.update({(number, index) for index, _ in claims} - self._held)
 
     def end(self, *, check: bool) -> IdleTraffic:
@@ -151,10 +154,10 @@ class IdleChecker:
         setup = self._observer.setup
         seconds = self._observer.engine.now - began_at
         allowed = 0.0
-        for timeout_s in (self._shortest or {}).values():
+        for number, timeout_s in (self._shortest or {}).items():
             has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
             period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
-            allowed += (2 if setup.ipv6 else 1) * (2 + seconds / (0.7 * max(1.0, period_s)))
+            allowed += len(self._prefixes[number]) * (2 + seconds / (0.7 * max(1.0, period_s)))
         owning_nothing = setup.nodes - len(self._shortest or {})
         allowed += owning_nothing * (1 + seconds / (0.7 * setup.claim_lifetime_s / 3))
         self._shortest = None

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from ...core import Node
 from ...dhcp import Message
+from ..addresses import is_delegated
 from ..client import Client
 from ..client6 import Client6
 from ..host import DdhcpHost
@@ -38,15 +39,20 @@ class ServiceReportChecker:
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
-        """End the series of a device that a node has served. The request may have been a damaged copy."""
+        """End the series of a device that a node has served. The request may have been a damaged copy.
+
+        An address does not serve a router that waits for a prefix.
+        """
         if message.yiaddr:
-            self._series = {client: x for client, x in self._series.items() if x.receivers[0] != message.chaddr}
+            served = (message.chaddr, is_delegated(message.yiaddr))
+            self._series = {client: x for client, x in self._series.items() if x.receivers[:2] != served}
 
     def discovered(self, client: Client, hosts: Sequence[Host]) -> None:
         """Check the hosts that a DISCOVER reaches. Those that cannot commit report that by other means."""
         now = self._observer.engine.now
         running = [host for host in hosts if host.is_up and not host.is_paused and not host.disk_fails]
-        receivers = (client.chaddr, *((host.number, host.incarnation) for host in running))
+        is_router = isinstance(client, Client6) and client.is_router
+        receivers = (client.chaddr, is_router, *((host.number, host.incarnation) for host in running))
         series = self._series.get(client.number)
         if series is None or series.receivers != receivers or now - series.last_at > LONGEST_PAUSE_S:
             series = self._series[client.number] = _Series(receivers, now, now)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 
 from ...dhcp import Message
@@ -45,6 +46,7 @@ class AllocationChecker:
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
         self._free_then = len(segment.open_addresses())
+        self._parted_alike = True  # whether the servers had one configuration when they were last all connected
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
         observer.on_ack.append(self._on_ack)
@@ -83,16 +85,28 @@ class AllocationChecker:
         if configurations.edited_at == -math.inf:
             return self._segment.reserved_for(client.number)
         self.checkpoint()
+        if configurations.reservation_edited_at(client.number) == -math.inf:
+            return self._unchanged_reservation(client)
         if not configurations.is_uniform or configurations.edited_at > self._complete_at:
             return None
         reserved = configurations.in_force(client.number)[-1].reserved_for(client.number)
         others = [at for chaddr, at in self._free_for.get(reserved or 0, {}).items() if chaddr != client.chaddr]
         return reserved if max(others, default=0.0) <= self._complete_at else None
 
+    def _unchanged_reservation(self, client: Client) -> int | None:
+        """Return a reserved address, unless it is in a range and servers were parted while they differed (rule 8)."""
+        reserved, segments = self._segment.reserved_for(client.number), self._configurations.in_force(client.number)
+        if reserved is None or self._parted_alike or self._availability.is_settled:
+            return reserved
+        return None if any(reserved in x.addresses or reserved in x.class_addresses for x in segments) else reserved
+
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
         availability, now = self._availability, self._observer.engine.now
         self._note_declarations()
+        if availability.is_complete:
+            is_heard = now - self._configurations.edited_at >= availability.sync_s
+            self._parted_alike = is_heard and self._configurations.is_uniform
         if availability.is_complete and availability.stable_s >= availability.sync_s + self._lead_s:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
@@ -114,7 +128,10 @@ class AllocationChecker:
             or now - max(client.waiting_since, self._lost_at.get(client.number, 0.0)) < MAX_WAIT_S
         ):
             return
-        if min(availability.stable_s, now - self._configurations.edited_at) < availability.sync_s + MAX_WAIT_S:
+        if (
+            min(availability.stable_s, now - self._configurations.range_edited_at(client.number))
+            < availability.sync_s + MAX_WAIT_S
+        ):
             return
         recovery_s = self._lead_s + availability.sync_s + MAX_WAIT_S
         ready = [
@@ -127,12 +144,12 @@ class AllocationChecker:
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved_for(client)) is not None:
             self._observer.violation("I13", f"{text} for its reserved address {as_text(reserved)}", address=reserved)
-        elif (usable := self._usable(ready)) >= SLACK:
+        elif (usable := self._usable(client, ready)) >= SLACK:
             example = min(sorted(self._open()), key=self._free_at)
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
             self._observer.violation("I14", f"{text}; {as_text(example)} is free", address=example)
 
-    def _usable(self, ready: list[int]) -> float:
+    def _usable(self, client: Client, ready: list[int]) -> float:
         """Return how many addresses the ``ready`` servers must be able to allocate now."""
         availability, now = self._availability, self._observer.engine.now
         self.checkpoint()
@@ -149,11 +166,18 @@ class AllocationChecker:
             waited_s = min(availability.stable_s, now - down_at) - availability.sync_s - MAX_WAIT_S
             if waited_s > self._lead_s + 1.02 * self._observer.setup.longest_lease_s and is_intact:
                 return self._free(now - MAX_WAIT_S)
-            if waited_s > self._lead_s and len(missing) < 2:
+            if waited_s > self._lead_s and self._were_lost_apart(missing):
                 return free
-        if self._configurations.edited_at > self._complete_at:
+        if self._configurations.range_edited_at(client.number) > self._complete_at:
             return 0  # the servers have not divided the new range among themselves
         return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - (self._free_then - free)
+
+    def _were_lost_apart(self, missing: list[int]) -> bool:
+        """Return whether the survivors had time for a takeover between one loss and the next (rule 6)."""
+        availability = self._availability
+        lost = sorted((availability.absent_since.get(number, -math.inf), number) for number in missing)
+        pause_s = self._lead_s + availability.sync_s
+        return all(self._down_at(first) + pause_s < at for (_, first), (at, _) in itertools.pairwise(lost))
 
     def _down_at(self, number: int) -> float:
         """Return when the others must have declared a missing server down; infinity if they need not."""

@@ -28,6 +28,7 @@ class Availability:
         self.connected_since: dict[tuple[int, int], float] = {}
         self.absent_since: dict[int, float] = {}
         self.stopped: set[int] = set()
+        self._unmet: dict[int, set[int]] = {}  # by server: the others that it has not met since it last stopped
         self.changed_at = 0.0
         self._failed_until = -math.inf
         self.has_failing_disk = False
@@ -42,8 +43,12 @@ class Availability:
         """Record which simulated servers currently work and can reach each other."""
         now = self._engine.now
         self._failed_until = self.failed_until
-        if self.is_complete and self.stable_s >= self.sync_s and self.is_all_current:
+        if self.is_settled and self.is_all_current:
             self.stopped = {host.number for host in self.hosts if host.is_stopping}
+        for host in self.hosts:
+            is_leaving = host.is_stopping and host.number in self.working_since
+            others = {other.number for other in self.hosts if other is not host}
+            self._unmet[host.number] = others if is_leaving else self._still_unmet(host.number)
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]
@@ -74,11 +79,14 @@ class Availability:
         return self._engine.now - since >= STARTUP_S
 
     def is_still_resigned(self, number: int) -> bool:
-        """Return whether a server has resigned, and misses a partner that the operator has not declared down."""
+        """Return whether a server has resigned, and has yet to meet a partner that is not declared down."""
         stored = self.hosts[number].disk.node
-        others = [host.number for host in self.hosts if host.number not in (number, *self.declared_down_at)]
-        met_at = max((self.connected_since.get((number, other), math.inf) for other in others), default=-math.inf)
-        return stored is not None and stored.has_resigned and self._engine.now < met_at + self.sync_s
+        is_missed = bool(self._still_unmet(number).difference(self.declared_down_at))
+        return stored is not None and stored.has_resigned and is_missed
+
+    def _still_unmet(self, number: int) -> set[int]:
+        since = self._engine.now - self.sync_s
+        return {x for x in self._unmet.get(number, ()) if self.connected_since.get((number, x), math.inf) > since}
 
     def is_current(self, number: int) -> bool:
         """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
@@ -109,6 +117,11 @@ class Availability:
         """Whether all working servers can reach each other."""
         working = len(self.working_since)
         return len(self.connected_since) == working * (working - 1)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether all servers work, and have had time to synchronise."""
+        return self.is_complete and self.stable_s >= self.sync_s
 
     @property
     def is_complete(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
+from ...core.clients.allocation.commit import INTERIM_LEASE_S
 from ...dhcp import Message
 from ...dhcp_client import ClientState
 from ..addresses import as_text
@@ -24,7 +25,8 @@ class _Grant:
     """A client's latest ACK.
 
     ``known_since`` holds the servers that sent it or have had time to replicate it, ``knew_before`` the same for the
-    earlier ACKs of that address. ``is_left``: the client has accepted an offer of another address.
+    earlier ACKs of that address, the first of which came at ``began_at``. ``is_left``: the client has accepted an
+    offer of another address.
     """
 
     address: int
@@ -34,6 +36,7 @@ class _Grant:
     is_full_length: bool
     known_since: dict[int, float]
     knew_before: set[int]
+    began_at: float
     ignored: int = 0
     is_left: bool = False
 
@@ -47,27 +50,34 @@ class ContinuityChecker:
         self._configurations = configurations
         self._grants: dict[int, _Grant] = {}
         self._granted_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
+        self._ends_at: dict[int, float] = {}  # by address: when the last lease that was sent expires
         self._released: dict[int, tuple[bytes, int, float]] = {}  # by address: client, server, time
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         self._released.pop(message.yiaddr, None)
         if message.yiaddr:
-            self._granted_at[number, message.chaddr] = self._observer.engine.now
+            now = self._granted_at[number, message.chaddr] = self._observer.engine.now
+            self._ends_at[message.yiaddr] = now + (message.lease_time_s or 0)
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
-        responsible = self._responsible(client, servers)
-        working = list(self._availability.working_since)
-        is_believed = self._must_be_believed(client, servers) and self._prolonging(working) == working
-        if self._prolonging(responsible) or is_believed:
+        is_resigned = any(map(self._is_resigned, self._availability.working_since))
+        is_believed = self._must_be_believed(client, servers) and not is_resigned  # rule 12
+        if is_believed or any(self._must_prolong(number, client) for number in self._responsible(client, servers)):
             self._grants[client.number].ignored += 1
 
-    def _prolonging(self, servers: list[int]) -> list[int]:
-        """Leave out the servers that resigned in strict mode and have returned alone (rule 10 of the protocol)."""
+    def _is_resigned(self, server: int) -> bool:
+        """Return whether a server resigned in strict mode, and has not met its partners since."""
         lan = self._observer.setup.lan
         is_strict = lan is not None and (lan.is_routed or not lan.has_peer_down_timer)
-        return [number for number in servers if not (is_strict and self._availability.is_still_resigned(number))]
+        return is_strict and self._availability.is_still_resigned(server)
+
+    def _must_prolong(self, server: int, client: Client) -> bool:
+        """Return False for a dynamic lease from before the return of a server that is still resigned (rule 10)."""
+        grant = self._grants[client.number]
+        is_earlier = grant.began_at < self._availability.working_since[server]
+        return not (is_earlier and self._is_resigned(server)) or self._configurations.is_reserved(server, grant.address)
 
     def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
         """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
@@ -104,15 +114,21 @@ class ContinuityChecker:
             if last.address != client.address:
                 if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
                     self._lost(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
-            elif last.is_full_length and share < FULL_LENGTH:
-                is_interim = self._configurations.awaits_reservation(client.number, last.address)
-                if granter in self._prolonging(responsible) and not is_interim:
-                    text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
+            elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
+                text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
+                if self._must_prolong(granter, client) and not self._is_interim(client, granter):
                     self._observer.violation("I16", text, address=last.address)
-        knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()
-        self._grants[client.number] = _Grant(
-            client.address, granter, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}, knew
+        is_full = share >= FULL_LENGTH
+        grant = self._grants[client.number] = _Grant(
+            client.address, granter, client.chaddr, client.lease_ends_at, is_full, {granter: now}, set(), now
         )
+        if last is not None and last.address == client.address:
+            grant.knew_before, grant.began_at = {*last.known_since, *last.knew_before}, last.began_at
+
+    def _is_interim(self, client: Client, granter: int) -> bool:
+        """Return whether a client got the short lease that bridges the claim of its reserved address's block."""
+        is_short = INTERIM_LEASE_S - 5 <= client.lease_ends_at - self._observer.engine.now <= INTERIM_LEASE_S
+        return is_short and self._configurations.awaits_reservation(granter, client.number, client.address)
 
     def _can_know(self, server: int, grant: _Grant) -> bool:
         """Return False if a server has been cut off from a lease since it began; its offer may then come first."""
@@ -142,11 +158,7 @@ class ContinuityChecker:
     def expired(self, client: Client, servers: list[int]) -> None:
         """Check a lease that expired while its client was trying to renew it."""
         grant = self._grants.get(client.number)
-        if (
-            grant is not None
-            and grant.ignored >= IGNORED_REQUESTS
-            and (self._configurations.is_uniform or not self._configurations.may_be_moved(client.number, grant.address))
-        ):
+        if grant is not None and grant.ignored >= IGNORED_REQUESTS:
             self._lost(client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers))
         self.released(client)
 
@@ -166,14 +178,19 @@ class ContinuityChecker:
             grant.known_since.pop(number, None)
             grant.knew_before.discard(number)
 
-    def check_replicas(self) -> None:
+    def count_leased(self, addresses: frozenset[int]) -> int:
+        """Count the addresses whose leases a server may still list, if it knows only a bound on their last renewal."""
+        since = self._observer.engine.now - self._observer.setup.longest_lease_s
+        return sum(self._ends_at.get(address, -math.inf) > since for address in addresses)
+
+    def check_replicas(self, excused: frozenset[int]) -> None:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
         hosts = self._availability.hosts
         now = self._observer.engine.now
         is_mixed = now < self._availability.upgraded_at + self._availability.sync_s  # releases do not share replicas
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= now or grant.is_left or is_mixed:
+            if grant.until <= now or grant.is_left or is_mixed or grant.address in excused:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]

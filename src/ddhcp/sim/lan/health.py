@@ -9,27 +9,24 @@ from ..observer import Observer
 from ..trace import describe
 from .availability import Availability
 
-IN_FLIGHT_S = 2.0  # after a client's message, its lease may still be on the way to the replicas
 
-
-def check_health(observer: Observer, availability: Availability, asked_at: float) -> None:
+def check_health(observer: Observer, availability: Availability, excused: int) -> None:
     """Compare each server's reported redundancy with the simulated faults. Call before connectivity changes.
 
-    ``asked_at``: when a client last sent a message.
+    ``excused``: how many leases may lack replicas although all servers work.
     """
-    is_calm = observer.engine.now > asked_at + IN_FLIGHT_S
     if availability.stable_s < availability.sync_s or observer.engine.now < availability.upgraded_at:
         return
     if availability.has_failing_disk:
         return  # a server notices that only when it next writes
     for host in availability.hosts:
         if host.number in availability.working_since and isinstance(host.node, Node):
-            error = _misreport(host.node.inspect.redundancy(host.now()), host.number, availability, is_calm)
+            error = _misreport(host.node.inspect.redundancy(host.now()), host.number, availability, excused)
             if error:
                 observer.violation("I18", f"n{host.number} {error}")
 
 
-def _misreport(view: RedundancyView, number: int, availability: Availability, is_calm: bool) -> str:
+def _misreport(view: RedundancyView, number: int, availability: Availability, excused: int) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
     # A clone has the identity of its original until it has worked for a moment.
@@ -42,13 +39,14 @@ def _misreport(view: RedundancyView, number: int, availability: Availability, is
     existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
     if availability.is_all_current and (ghosts := [x.address for x in view.peers if x.address not in existing]):
         return f"lists {describe(ghosts)}, which is retired or never was another server"
-    if availability.is_complete and is_calm and view.unreplicated:
+    if availability.is_complete and view.unreplicated > excused:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
     is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
     if is_intact and (view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)):
         return "reports a wait, although all servers have compared their intact disks"
     is_forgotten = availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
-    is_single = not view.peers and (is_forgotten or bool(availability.retired))
+    are_retired = bool(availability.retired) and len(availability.declared_down_at) == len(availability.hosts) - 1
+    is_single = not view.peers and (is_forgotten or are_retired)
     if not connected and not is_single and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
     return ""

@@ -27,6 +27,7 @@ from .continuity import ContinuityChecker
 from .health import check_health
 
 CLIENT_TIMEOUT_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
+IN_FLIGHT_S = 2.0  # after a client's message, its lease may still be on the way to the replicas
 
 
 class LanSimulation(World):
@@ -57,7 +58,7 @@ class LanSimulation(World):
         }
         self._lost_disks: set[int] = set()
         self._crashed: set[int] = set()
-        self._asked_at = 0.0
+        self._asked_at: dict[int, float] = {}  # by client
         self._link_rng = self.stream("client networks")
 
     def schedule(self) -> None:
@@ -81,7 +82,7 @@ class LanSimulation(World):
             checker.checkpoint()
         self._availability.update(self.unplugged)
         for host in self._servers:
-            if not host.is_up and host.number not in self._availability.stopped:
+            if not host.is_up and not host.has_exited:
                 self._crashed.add(host.number)
             elif host.is_up and host.number in self._crashed:
                 self._crashed.remove(host.number)
@@ -92,11 +93,11 @@ class LanSimulation(World):
             self._lost_disks.remove(number)
 
     def _check_redundancy(self) -> None:
-        # A server stores all leases of an IPv4 subnet, but only those of the IPv6 ranges that it has been given.
-        if self.configurations.ipv6_differs(self._availability.sync_s):
-            return
-        self._continuity.check_replicas()
-        check_health(self.observer, self._availability, self._asked_at)
+        partly_known = self.configurations.partly_known(self._availability.sync_s)
+        self._continuity.check_replicas(partly_known)
+        asking = [self.clients[number] for number, at in self._asked_at.items() if self.now <= at + IN_FLIGHT_S]
+        in_flight = sum(1 + (isinstance(x, Client6) and x.is_router) for x in asking)  # a router may have two leases
+        check_health(self.observer, self._availability, in_flight + self._continuity.count_leased(partly_known))
 
     def thaw(self, number: int, seconds: float) -> None:
         super().thaw(number, seconds)
@@ -183,7 +184,7 @@ class LanSimulation(World):
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment, servers = self._segments[client.number], self._reachable(client)
-        self._asked_at = self.now
+        self._asked_at[client.number] = self.now
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]
         self.observer.client_sent(client.number, servers, message)
@@ -201,7 +202,7 @@ class LanSimulation(World):
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
         if message.message_type == c.REQUEST and client.state is ClientState.REQUESTING:
-            self._continuity.selected(client, message.requested_address or 0)
+            self._continuity.selected(client, client.offered_address)
         if message.message_type == c.RELEASE:
             self._continuity.release_sent(client, servers)
         if message.message_type in (c.RELEASE, c.DECLINE):
