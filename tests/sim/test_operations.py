@@ -180,3 +180,13 @@ def test_a_new_reservation_excuses_only_the_interim_lease(lease_s: int, is_repor
 
     simulation.answer = answer
     assert ("I16" in run(simulation).invariants()) == is_reported
+
+
+def test_a_reservation_for_a_replaced_device_moves_its_successor() -> None:
+    small = replace(SEGMENT, addresses=SEGMENT.addresses[:1])
+    edited = replace(SEGMENT, reservations=((0, small.addresses[0]),))
+    setup = PAIR.replaced(lan=Lan((small,)), edits=((edited,),))
+    simulation = LanSimulation(setup, faults=[EDITED], client_numbers=[0])
+    simulation.engine.at(200.0, simulation.clients[0].replace_device, simulation.hosts[0])
+    report = run(simulation)
+    assert (report.violations, report.refusals) == ([], 1)

@@ -173,6 +173,7 @@ class World:
         """Change a simulated client's hardware address."""
         self._by_chaddr.pop(client.chaddr, None)
         client.chaddr = chaddr
+        self.configurations.device_replaced(client.number)
         self._by_chaddr[chaddr] = client
 
     def ddhcp_hosts(self) -> list[DdhcpHost]:

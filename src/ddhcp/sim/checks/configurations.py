@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 
 from ..addresses import as_text
 from ..client import Client
@@ -10,6 +11,7 @@ from ..observer import Observer
 from ..topology import MAX_COUNTED, Segment
 
 IN_FLIGHT_S = 15.0  # an answer that was decided before an edit may wait this long for a slow disk or link
+ABSENT = -1  # in place of a client's number: a device that has been replaced
 
 
 class Configurations:
@@ -38,6 +40,13 @@ class Configurations:
                 self._range_edited_at[client] = self.edited_at
             if old.reserved_for(client) != new.reserved_for(client):
                 self._reservation_edited_at[client] = self.edited_at
+
+    def device_replaced(self, client: int) -> None:
+        """Record that a client has become another device. Reservations go on naming the former one."""
+        for segments in self._versions:
+            if (segment := segments.get(client)) is not None:
+                kept = tuple((ABSENT if number == client else number, x) for number, x in segment.reservations)
+                segments[client] = replace(segment, reservations=kept)
 
     def range_edited_at(self, client: int) -> float:
         """Return when an edit last changed the addresses that are open to all in a client's segment."""
