@@ -138,6 +138,8 @@ def _management(results: Results) -> str:
         "explain": "`explain` a client",
         "explain_absent": "`explain` a reserved host without a lease",
         "first_rows": "the request for the dashboard's first rows",
+        "browser_clients": "the dashboard in Chromium, until the first clients",
+        "browser_reservations": "the dashboard in Chromium, until the first reservations",
         "import": "`reserve --import` of all reservations",
     }
     leases, hosts = (_median(results, "management", name) for name in ("leases", "reservations"))

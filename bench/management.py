@@ -14,6 +14,7 @@ from collections.abc import Callable
 from http.client import HTTPConnection
 from pathlib import Path
 
+from bench import browser
 from bench.closed_loop import ClosedLoop
 from bench.frames import mac
 from bench.lan_servers import PATIENCE_S, Servers
@@ -63,6 +64,19 @@ def _timed(servers: Servers, action: Callable[[int], None], repeats: int = REPEA
     return {"seconds": round(statistics.median(seconds), 3), "cpu_s": round(statistics.median(cpu_s), 3)}
 
 
+def _in_browser(servers: Servers) -> dict[str, dict[str, float]]:
+    """Return the median time from navigation to the first clients and reservations; nothing without a browser."""
+    if not browser.is_available():
+        return {}
+    visits: list[dict[str, float]] = []
+    with browser.dashboard(servers.home(0) / "http") as visit:
+        whole = _timed(servers, lambda _: visits.append(visit()))
+    return {
+        f"browser_{name}": whole | {"seconds": round(statistics.median(each[name] for each in visits), 3)}
+        for name in visits[0]
+    }
+
+
 def measure(leases: int, reservations: int) -> dict[str, object]:
     """Lease and reserve that many addresses, and time each command. Raises OSError and CalledProcessError."""
     with serving(PAIR, DDHCP, leases, _SETTINGS) as (servers, clients):
@@ -80,6 +94,7 @@ def measure(leases: int, reservations: int) -> dict[str, object]:
             "explain": _timed(servers, lambda number: _ctl(home, "explain", mac(leases - 1 - number).hex(":"))),
             "explain_absent": _timed(servers, lambda number: _ctl(home, "explain", f"host{number}")),
             "first_rows": _timed(servers, lambda _: _first_rows(home)),
+            **_in_browser(servers),
         }
 
 

@@ -18,10 +18,10 @@ from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_play
 from ddhcp.core import dotted
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
-from support.forwarder import Forwarder
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

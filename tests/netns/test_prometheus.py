@@ -22,10 +22,10 @@ from ddhcp.dhcp import udp_frame
 from ddhcp.dhcp6 import Ia, Message
 from ddhcp.dhcp6.constants import OPT_CLIENT_ID, OPT_IA_NA, SOLICIT
 from ddhcp.testbed import layout
+from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
-from support.forwarder import Forwarder
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -16,10 +16,10 @@ from ddhcp.core import dotted
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.layout import realm_bridge
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
-from support.forwarder import Forwarder
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
