@@ -181,28 +181,26 @@ def lines_run(action: Callable[[], object]) -> int:
 
 
 @pytest.mark.slow
-def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("ddhcp.daemon.api.reservation_list.MAX_SHOWN", 10)  # the reply has a page of the list
+def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(tmp_path: Path) -> None:
     cluster = Cluster()
     for number in range(3):
         restart(cluster, number, tmp_path / f"store{number}")
 
     def add_change_and_remove() -> None:
-        cluster.run(0, "reserve-host", mac=mac(9999), address="10.0.15.9", device_name="new")
-        cluster.run(1, "reserve-host", mac=mac(9999), address="10.0.15.10", name="moved")
-        assert len(cluster.run(2, "unreserve-host", mac=mac(9999))["nodes"]["confirmed"]) == 3
+        cluster.run(0, "reserve-host", mac=mac(9999), address="10.0.15.9", device_name="new", limit=0)
+        cluster.run(1, "reserve-host", mac=mac(9999), address="10.0.15.10", name="moved", limit=0)
+        assert len(cluster.run(2, "unreserve-host", mac=mac(9999), limit=0)["nodes"]["confirmed"]) == 3
 
+    add_change_and_remove()  # fills caches
     lines, written = [], []
     for size in (20, 2000):
         hosts = [{"mac": mac(x), "address": dotted(0x0A000400 + x), "name": f"h{x}"} for x in range(1, size)]
         cluster.run(0, "import-hosts", hosts=hosts)
         before = (tmp_path / "store1.config").read_bytes()
-        lines.append(lines_run(add_change_and_remove))
+        lines.append(min(lines_run(add_change_and_remove) for _ in range(3)))  # periodic work only adds
         after = (tmp_path / "store1.config").read_bytes()
         assert after.startswith(before)
         written.append(len(after) - len(before))
     assert [len(reserved(host)) for host in cluster.hosts] == [1999] * 3
-    assert lines[1] - lines[0] < 3 * 3 * 2000, "a line for each reservation, in each change on each node"
+    assert lines[1] - lines[0] < 3 * 2000, "a line for each reservation in each change"
     assert written[1] < 2 * written[0]

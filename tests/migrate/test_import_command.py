@@ -210,7 +210,8 @@ def test_a_long_import_shows_progress(monkeypatch: pytest.MonkeyPatch, capsys: p
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("leases").write_text(leases((60, "02:00:5e:00:00:01", "192.168.1.51")) * 1000)
     assert command.main(["dnsmasq.conf", "leases", "--store", "store.sqlite"]) == 0
-    assert "leases: line 1000\n" in capsys.readouterr().err
+    progress = capsys.readouterr().err
+    assert all(each in progress for each in ("leases: line 1000\n", "configuration: ", "writing 1 leases: "))
 
 
 @pytest.mark.parametrize("text", ["", "address,hwaddr,client_id,valid_lifetime,expire\n", "authoring-byte-order x;\n"])

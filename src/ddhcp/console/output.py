@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 EXIT_BROKEN_PIPE = 128 + 13  # the shell's exit status for SIGPIPE
 PROGRESS_S = 2.0  # update interval on a terminal
@@ -56,21 +56,27 @@ class Progress:
             print("\r" + " " * self._width + "\r", end="", file=sys.stderr, flush=True)
             self._width = 0
 
+    @contextmanager
+    def waiting(self, text: str) -> Iterator[None]:
+        """Show ``text`` and the elapsed time, while the caller waits for work whose end is unknown."""
+        began, is_over = time.monotonic(), threading.Event()
 
-@contextmanager
-def showing_wait(text: str) -> Iterator[None]:
-    """Show ``text`` and the elapsed time as progress, while the caller waits for work whose end is unknown."""
-    progress, began, is_over = Progress(is_quiet=False), time.monotonic(), threading.Event()
+        def tick() -> None:
+            is_waiting = True
+            while is_waiting:
+                self.update(f"{text}: {time.monotonic() - began:.0f} s")
+                is_waiting = not is_over.wait(PROGRESS_S / 4)
 
-    def tick() -> None:
-        while not is_over.wait(PROGRESS_S / 4):
-            progress.update(f"{text}: {time.monotonic() - began:.0f} s")
+        ticker = threading.Thread(target=tick, daemon=True)
+        ticker.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            ticker.join()
+            self.clear()
 
-    ticker = threading.Thread(target=tick, daemon=True)
-    ticker.start()
-    try:
-        yield
-    finally:
-        is_over.set()
-        ticker.join()
-        progress.clear()
+
+def showing_wait(text: str) -> AbstractContextManager[None]:
+    """Return :meth:`Progress.waiting` for a command with only one long step."""
+    return Progress(is_quiet=False).waiting(text)

@@ -8,7 +8,8 @@ from __future__ import annotations
 import heapq
 import re
 from collections.abc import Callable, Iterable, Sequence
-from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from ipaddress import IPv6Network
+from socket import AF_INET, AF_INET6, inet_pton
 from typing import Any
 
 from ..console.durations import duration
@@ -32,7 +33,8 @@ def _text(name: str) -> Callable[[Row], object]:
 def address_order(row: Row) -> int:
     """Return the key that sorts leases by address, those of IPv4 first."""
     address: str = row["address"]
-    return int(IPv6Address(address.partition("/")[0])) if "duid" in row else int(IPv4Address(address))
+    packed = inet_pton(AF_INET6 if "duid" in row else AF_INET, address.partition("/")[0])  # ``ipaddress`` is slow
+    return int.from_bytes(packed, "big")
 
 
 # Sort keys by column. Rows without a value come last in both directions.
@@ -92,6 +94,7 @@ class Ranking:
         self._valued: list[Row] = []
         self._others: list[Row] = []
         self.total = 0
+        self.last_wanted: Row | None = None  # no client that sorts after it is within the row limit
 
     def add(self, rows: Iterable[Row]) -> None:
         """Add clients to the list, discarding those that sort beyond the row limit."""
@@ -100,6 +103,7 @@ class Ranking:
             (self._others if self._key(row) is None else self._valued).append(row)
         if self._count is not None and len(self._valued) > 2 * self._count:
             self._valued = self._first(self._count)
+            self.last_wanted = self._valued[-1] if self._valued else None
         if self._count is not None:
             del self._others[self._count :]
 

@@ -53,7 +53,9 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         address = min(leased, key=lambda each: "/" in each, default=None)
     if address is None and not options.name:
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
-    reply = daemon.ask("reserve-host", mac=mac, address=address, name=options.name, device_name=client.name)
+    reply = daemon.ask(
+        "reserve-host", mac=mac, address=address, name=options.name, device_name=client.name, limit=_listed(options)
+    )
     lines = [
         f"Reserved {' and '.join(filter(None, (address, options.name and f'the name {options.name}')))} for {mac}."
     ]
@@ -64,12 +66,17 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     return _report(options, reply, *lines)
 
 
+def _listed(options: argparse.Namespace) -> int | None:
+    """Return how many reservations the reply to a change should list: only ``--json`` prints them."""
+    return None if options.json else 0
+
+
 def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
     address, held = client.address or client.address6, "held" if client.address else "held6"
     if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
         return _report(options, daemon.ask("unreserve", address=address), f"{address} may be leased again")
     mac = client.devices(prefer_reservation=True)[0]
-    reply = daemon.ask("unreserve-host", mac=mac, address=address)
+    reply = daemon.ask("unreserve-host", mac=mac, address=address, limit=_listed(options))
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
 
 

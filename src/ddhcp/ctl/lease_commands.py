@@ -7,8 +7,8 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from ..control_protocol.client_search import Ranking, is_in_order, less_complete, matcher, with_vendor
-from .daemon_client import Daemon, UnsupportedByClassic
+from ..control_protocol.client_search import FIRST_CURSORS, Ranking, is_in_order, less_complete, matcher, with_vendor
+from .daemon_client import STREAMING_PAGE_SIZE, Daemon, UnsupportedByClassic
 from .streaming import show_rows
 
 Object = dict[str, Any]
@@ -39,6 +39,18 @@ def _ranked(rows: Iterable[Object], options: argparse.Namespace, most: int | Non
     return ranking
 
 
+def _lowest_ipv6(daemon: Daemon, most: int) -> Ranking:
+    """Rank the DHCPv6 leases by address. They come in no order, so the daemon only counts those that are too high."""
+    ranking, after = Ranking("address", most), FIRST_CURSORS[6]
+    while after is not None:
+        up_to = ranking.last_wanted and ranking.last_wanted["address"]
+        page = daemon.ask("leases", everywhere=True, family=6, after=after, limit=STREAMING_PAGE_SIZE, up_to=up_to)
+        ranking.add(map(with_vendor, page["leases"]))
+        ranking.total += page.get("left_out", 0)  # version 0.4.0 returns all
+        after = page["next"]
+    return ranking
+
+
 def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     """Print the leases of all nodes, filtered and sorted as the command line says."""
     from . import views
@@ -51,7 +63,11 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
         rows = daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True) if ipv4 else ()
         ranking = _ranked(rows, options, most)
         nodes6 = query_all_nodes(daemon, 6) if ipv6 else {}
-        ranking6 = _ranked(daemon.rows("leases", "leases", everywhere=True, family=6) if nodes6 else (), options, most)
+        if nodes6 and is_presorted and most:
+            ranking6 = _lowest_ipv6(daemon, most)
+        else:
+            rows6 = daemon.rows("leases", "leases", everywhere=True, family=6) if nodes6 else ()
+            ranking6 = _ranked(rows6, options, most)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
     found, found6, nodes = ranking.rows(), ranking6.rows(), less_complete(nodes, nodes6)

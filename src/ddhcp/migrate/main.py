@@ -136,28 +136,25 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
         _absolute_path(given.store),
         str(_key_path(given)),
     )
-    progress.update("checking the configuration")
+    with progress.waiting("checking the configuration"):
+        if has_settings:
+            generated = write(model, host_network, overrides)
+            settings = parse(generated.configuration.encode(), str(given.output))
+        elif given.output.exists():
+            settings = load(given.output)
+        else:
+            what = "only leases" if found else "neither a configuration nor leases"
+            raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
+        config, result = _config(settings), None
     if has_settings:
-        generated = write(model, host_network, overrides)
-        settings = parse(generated.configuration.encode(), str(given.output))
-    elif given.output.exists():
-        settings = load(given.output)
-    else:
-        what = "only leases" if found else "neither a configuration nor leases"
-        raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
-    config, result = _config(settings), None
-    if has_settings:
-        progress.clear()
         _save(given, generated)
     report_leases6(model, config.policy.slots, time.time())
     if found and not given.dry_run:
         path = _store_path(settings, config, given.output, overrides.store)
-        progress.update(f"writing {found} leases")
-        result = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, path)
-        progress.clear()
+        with progress.waiting(f"writing {found} leases"):
+            result = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, path)
         _print_result(given, model, config, result, str(path), has_settings=has_settings)
     elif not (given.dry_run and has_settings):
-        progress.clear()
         _print_result(given, model, config, result, "", has_settings=has_settings)
 
 

@@ -15,7 +15,7 @@ from .options import OPTIONS, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
 from .suggestions import misplaced_setting_hint, unknown_key_message
-from .toml_syntax import decode, syntax_hint
+from .toml_syntax import MAX_KEY_PARTS, decode, line_of_long_key, syntax_hint
 from .value_types import BadValue, excerpt, toml_key
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
@@ -138,6 +138,8 @@ def parse(data: bytes, source: str) -> Settings:
     except UnicodeDecodeError as error:
         line = data[: error.start].count(b"\n") + 1
         raise SettingsError([f"{source}:{line}: this is not UTF-8 text; save the file as UTF-8"]) from None
+    if (number := line_of_long_key(text)) is not None:
+        raise SettingsError([f"{source}:{number}: a key has more than {MAX_KEY_PARTS} parts; put text in quotes"])
     try:
         table = tomllib.loads(text)
     except (ValueError, RecursionError) as error:

@@ -7,7 +7,9 @@ short or empty without being the last.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterator
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain
 
 from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs, reads_memos
@@ -32,13 +34,14 @@ _LAST = 0xFFFFFFFF
 
 def in_order(
     indices: Collection[BlockIndex], pool: Pool, first: int, end: int, budget: int
-) -> tuple[list[BlockIndex], int]:
+) -> tuple[Iterable[BlockIndex], int]:
     """Return the pool's blocks among ``indices`` from ``first`` to below ``end``, ascending, in about ``budget`` steps.
 
     The second result is the index to continue with, ``end`` when there are no more.
     """
     if len(indices) <= budget:
-        return sorted(index for index in indices if first <= index < end and pool.has_block(index)), end
+        ordered = sorted(indices)  # most callers need only the first few, so the filter is lazy
+        return filter(pool.has_block, ordered[bisect_left(ordered, first) : bisect_left(ordered, end)]), end
     found: list[BlockIndex] = []
     for extent in pool.blocks_in(pool.spans):
         blocks = range(max(first, extent.start), min(end, extent.stop))
@@ -155,7 +158,8 @@ class Inspection(Component):
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
         """Return up to ``limit`` non-free address blocks from index ``first`` on, and the next index or None."""
         known, end = self._table.known, self._context.pool.index_limit
-        indices, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
+        found, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
+        indices = list(found)
         if len(indices) > limit:
             following = indices[limit]
         views = [self.view_of(known[index], now) for index in indices[:limit]]
@@ -288,16 +292,18 @@ class Inspection(Component):
                 found.append(row)
         return found, following
 
-    def _by_address(self, blocks: Collection[BlockIndex], first: int, last: int) -> tuple[list[BlockIndex], int | None]:
+    def _by_address(
+        self, blocks: Collection[BlockIndex], first: int, last: int
+    ) -> tuple[Iterable[BlockIndex], int | None]:
         """Return one page of ``blocks`` in address order from ``first`` to ``last``, and where the next page starts."""
         pool = self._context.pool
-        indices: list[BlockIndex] = []
+        indices: Iterable[BlockIndex] = ()
         # Indices wrap around: blocks below the home prefix have the highest.
         for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), last)):
             if low <= high:
                 end = pool.index_of(Address(high)) + 1
                 found, following = in_order(blocks, pool, pool.index_of(Address(low)), end, MAX_BLOCKS_SCANNED)
-                indices += found
+                indices = chain(indices, found)
                 if following < end:
                     return indices, pool.first_address(BlockIndex(following))
         return indices, None

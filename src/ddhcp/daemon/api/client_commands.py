@@ -27,12 +27,13 @@ from .arguments import (
     RequestError,
     address_argument,
     bool_argument,
+    int_argument,
     mac_argument,
     string_argument,
 )
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .families import leasable_argument
-from .reservation_list import ReservationList
+from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import ETHERNET_SIZE, binding_fields, hostname_text, mac_text, node_text
 
 _MAX_CLIENT_ID_DIGITS: Final = 510
@@ -53,6 +54,7 @@ class ClientCommands:
 
     def reserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
+        shown = _rows_wanted(arguments)
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
         device_name = "" if host.name or host.is_duid else self._device_name(host.mac, arguments)
@@ -73,7 +75,7 @@ class ClientCommands:
         def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
             blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
-            return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
+            return answer | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
 
@@ -125,7 +127,7 @@ class ClientCommands:
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address``."""
-        mac, address = _device(arguments), _reserved(arguments)
+        mac, address, shown = _device(arguments), _reserved(arguments), _rows_wanted(arguments)
 
         def make(shared: RecordMap) -> Changes:
             changes = edits.unreserve(self._entries_of(shared, mac), mac, address)
@@ -133,7 +135,7 @@ class ClientCommands:
                 raise RequestError(f"{mac.hex(':').upper()} has no shared reservation", "not-found")
             return changes
 
-        return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows()})
+        return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows(0, shown)})
 
     def deny(self, arguments: Arguments) -> Deferred[Answer]:
         """Add a device to the shared deny list."""
@@ -182,6 +184,11 @@ class ClientCommands:
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
         return settled(_released_fields(client))
+
+
+def _rows_wanted(arguments: Arguments) -> int:
+    """Read the argument ``limit``: how many of the shared reservations the answer to a change lists."""
+    return int_argument(arguments, "limit", MAX_SHOWN, MAX_SHOWN)
 
 
 def _device(arguments: Arguments) -> bytes:

@@ -49,12 +49,15 @@ class ClientList:
             return self.page(0, limit, now, count_only=count_only)
         return asked.map(lambda at: self.page(0, limit, at, count_only=count_only))
 
-    def page(self, first: int, limit: int, now: float, *, count_only: bool, about: str = "") -> Row:
+    def page(
+        self, first: int, limit: int, now: float, *, count_only: bool, about: str = "", up_to: int | None = None
+    ) -> Row:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
         ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
         ``about``: return only the clients of the page that have this MAC address or host name, which is as fast.
             For IPv6 it may also be a DUID, or an address or prefix that the lease contains.
+        ``up_to``: return the DHCPv6 leases up to this address, and the number of the others as ``left_out``.
         """
         leases, following = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
         found = self._lease_query.result
@@ -80,7 +83,11 @@ class ClientList:
         if about:
             is_wanted = self._ipv6_matcher(about) if self._ipv6 else self._matcher(about)
             shown = [address for address in shown if is_wanted(chosen[address])]
+        count = len(shown)
+        if up_to is not None:
+            shown = [address for address in shown if self._binding(chosen[address]).address <= up_to]
         return {
+            **({} if up_to is None else {"left_out": count - len(shown)}),
             **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": cursor_text(min(ends, default=None)),

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ... import __version__, build
 from ...control_protocol.classic_responses import STATE_NAMES
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
 from ...core import Node, Pool, dotted
 from ...core import events as e
@@ -50,7 +50,7 @@ from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argu
 from .health import FAILING, DaemonState, problems, worst_level
 from .lease_list import LeaseList
 from .redundancy import is_off, redundancy_problems, redundancy_status
-from .reservation_list import MAX_SHOWN, ReservationList
+from .reservation_list import ReservationList
 from .rows import (
     address_text,
     block_row,
@@ -390,7 +390,9 @@ class Api:
             now, count_only = self._clock(), bool_argument(arguments, "count")
             if first:
                 about = string_argument(arguments, "about", MAX_SUBJECT)
-                return clients.page(first, limit, now, count_only=count_only, about=about)
+                last = read_prefix(string_argument(arguments, "up_to", MAX_SUBJECT)) if ipv6 else None
+                up_to = None if last is None else int(last.network_address)
+                return clients.page(first, limit, now, count_only=count_only, about=about, up_to=up_to)
             return clients.first_page(limit, now, count_only=count_only)
         search = string_argument(arguments, "search", MAX_SUBJECT if ipv6 else MAX_SEARCH)
         state = string_argument(arguments, "state", MAX_SEARCH)
@@ -493,15 +495,16 @@ class Api:
         """
         skip, about = int_argument(arguments, "skip", 0, MAX_NUMBER), string_argument(arguments, "about", MAX_SUBJECT)
         hosts = self._hosts.about(about) if about else self._node.reservations()
-        end = skip + MAX_PAGE
-        shared, denied = self._hosts.rows(skip, only_inactive=bool(about)), self._hosts.denied(skip)
+        limit = int_argument(arguments, "limit", MAX_PAGE, MAX_PAGE, minimum=1)
+        end = skip + limit
+        shared, denied = self._hosts.rows(skip, limit, only_inactive=bool(about)), self._hosts.denied(skip, limit)
         return {
             "hosts": [reservation_row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
             **self._held(),
             "shared": shared,
             "denied": denied,
-            "next": end if len(hosts) > end or MAX_SHOWN in (len(shared), len(denied)) else None,
+            "next": end if len(hosts) > end or limit in (len(shared), len(denied)) else None,
         }
 
     # --- commands that change state -------------------------------------------------------------

@@ -55,14 +55,14 @@ class ReservationList:
             or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
         ]
 
-    def rows(self, skip: int = 0, *, only_inactive: bool = False) -> list[Answer]:
+    def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[Answer]:
         """Return a page of the shared reservations that have a MAC address."""
         manager = self._manager
         inactive = {key.removeprefix(IPV6): why for key, why in manager.inactive().items()}
         keys = manager.hosts_of(manager.shared).listed if manager.is_enabled else []
         if only_inactive:
             keys = [key for key in sorted(inactive) if is_listed(key, manager.shared.values)]
-        hosts = ((key, whole(key, manager.shared.values)) for key in keys[skip : skip + MAX_SHOWN])
+        hosts = ((key, whole(key, manager.shared.values)) for key in keys[skip : skip + limit])
         return [
             {
                 "mac": mac_text(fields["mac"][0]),
@@ -78,9 +78,9 @@ class ReservationList:
             for key, fields in hosts
         ]
 
-    def denied(self, skip: int) -> list[Answer]:
+    def denied(self, skip: int, limit: int) -> list[Answer]:
         """Return a page of the list of denied MAC addresses."""
-        macs, values = sorted(self._node.config.policy.denied)[skip : skip + MAX_SHOWN], self._manager.shared.values
+        macs, values = sorted(self._node.config.policy.denied)[skip : skip + limit], self._manager.shared.values
         return [
             {"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values, "name": self.name_of(mac)} for mac in macs
         ]

@@ -114,7 +114,7 @@ ENDPOINTS = (
     Endpoint("DELETE", "/options/{code}", "remove-option", "Remove an option on this node", responses.OPTIONS, _CODE),
     Endpoint(
         "GET", "/reservations", "reservations", "List reservations and withheld addresses", responses.RESERVATIONS,
-        {"skip": _SKIP},
+        {"skip": _SKIP, "limit": integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=MAX_PAGE)},
     ),
     Endpoint(
         "PUT", "/reservations/{address}", "reserve", "Withhold an address until this node restarts", responses.HELD,

@@ -7,6 +7,7 @@ import tomllib
 from ipaddress import IPv4Network
 from typing import Any
 
+from ...settings.toml_syntax import MAX_KEY_PARTS, line_of_long_key
 from ..model import NO_EQUIVALENT, ImportFailed
 from ..options import is_address
 from ..report import Location, Severity
@@ -23,6 +24,8 @@ _SWITCHES = {
 
 def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
     """Read Pi-hole's pihole.toml. Raises :class:`ImportFailed`."""
+    if (number := line_of_long_key(text)) is not None:
+        raise ImportFailed(f"{name} is damaged: a key in line {number} has more than {MAX_KEY_PARTS} parts")
     try:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:

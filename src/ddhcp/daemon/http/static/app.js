@@ -6,7 +6,7 @@ import { refreshClients, showFirstClients } from "./clients.js";
 import { followEvents } from "./events.js";
 import { PoolMap } from "./map.js";
 import { refreshPeers } from "./peers.js";
-import { refreshReservations } from "./reservations.js";
+import { refreshReservations, showFirstReservations } from "./reservations.js";
 import "./spreadsheets.js";
 import { refreshCharts, refreshStatus } from "./status.js";
 import { refreshSubnets } from "./subnets.js";
@@ -66,7 +66,8 @@ const refreshPanels = () => panels.forEach((request) => request());
 
 if (token()) signIn(token(), identify).catch(console.warn);
 initTheme(() => map.repaint());
-await showFirstClients(); // before the other panels compete for the daemon's time
+// These come before the other panels compete for the daemon's time.
+await Promise.all([showFirstClients(), showFirstReservations()]);
 refreshConfiguration();
 refreshPanels();
 poll(refreshCharts, INTERVAL_MS.charts)();

@@ -18,6 +18,12 @@ let latestRequest = 0;
 
 export const isDenied = (mac) => denied.some((row) => row.mac === mac);
 
+// Shows as many as fit the panel: the whole list can take many requests.
+export async function showFirstReservations() {
+  const page = await get(`reservations?limit=${MAX_SHOWN}`).catch(console.warn);
+  if (page && !latestRequest) show([page]);
+}
+
 export async function refreshReservations() {
   const request = ++latestRequest;
   const pages = [];
