@@ -84,7 +84,7 @@ def test_reserve_defaults_to_the_current_address(run: Run, daemon: Daemon) -> No
     )
     status, out, _ = run("reserve", "b8-27-eb-0-0-1")
     assert (status, "Reserved 10.0.0.9" in out) == (0, True)
-    assert asked[-1] == {"command": "reserve-host", "mac": PI, "address": "10.0.0.9"}
+    assert asked[-1] == {"command": "reserve-host", "mac": PI, "address": "10.0.0.9", "limit": 0}
     status, _, err = run("reserve", "02:00:00:00:00:09")
     assert (status, err.count("\n"), "has no address now" in err) == (2, 1, True)
 

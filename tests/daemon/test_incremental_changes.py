@@ -193,14 +193,14 @@ def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(tmp_path:
 
     add_change_and_remove()  # fills caches
     lines, written = [], []
-    for size in (20, 2000):
-        hosts = [{"mac": mac(x), "address": dotted(0x0A000400 + x), "name": f"h{x}"} for x in range(1, size)]
+    for size in (20, 3000):
+        hosts = [{"mac": mac(x), "address": dotted(0x0A000100 + x), "name": f"h{x}"} for x in range(1, size)]
         cluster.run(0, "import-hosts", hosts=hosts)
         before = (tmp_path / "store1.config").read_bytes()
         lines.append(min(lines_run(add_change_and_remove) for _ in range(3)))  # periodic work only adds
         after = (tmp_path / "store1.config").read_bytes()
         assert after.startswith(before)
         written.append(len(after) - len(before))
-    assert [len(reserved(host)) for host in cluster.hosts] == [1999] * 3
-    assert lines[1] - lines[0] < 3 * 2000, "a line for each reservation in each change"
+    assert [len(reserved(host)) for host in cluster.hosts] == [2999] * 3
+    assert lines[1] - lines[0] < 3 * 3000, "a line for each reservation in each change"
     assert written[1] < 2 * written[0]

@@ -80,9 +80,9 @@ class Daemon:
 
     def reservations(self, about: str | None = None) -> Object:
         """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
-        found = self.ask("reservations", about=about)
+        found = self.ask("reservations", about=about, limit=STREAMING_PAGE_SIZE)
         while (following := found.pop("next", None)) is not None:
-            page = self.ask("reservations", skip=following, about=about)
+            page = self.ask("reservations", skip=following, about=about, limit=STREAMING_PAGE_SIZE)
             found |= page | {name: found[name] + page[name] for name in ("hosts", "shared", "denied") if name in page}
         return found
 

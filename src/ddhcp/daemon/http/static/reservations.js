@@ -7,6 +7,7 @@ import { count, ipv4Number, plain } from "./format.js";
 import { hasWriteToken } from "./token.js";
 
 const MAX_SHOWN = 200;
+const PAGE = 500; // DHCP clients wait while the daemon writes one
 const SEARCHED = ["name", "hostname", "device_name", "address", "mac"];
 const MAC_FIELD = { label: "MAC address", name: "mac", required: true, placeholder: "02:00:5e:10:00:01" };
 const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
@@ -28,7 +29,7 @@ export async function refreshReservations() {
   const request = ++latestRequest;
   const pages = [];
   for (let skip = 0; skip !== null; skip = pages.at(-1).next) {
-    pages.push(await get(`reservations?skip=${skip}`));
+    pages.push(await get(`reservations?skip=${skip}&limit=${PAGE}`));
     if (request !== latestRequest) return;
     if (!reservations.length || pages.at(-1).next === null) show(pages);
   }
