@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from conversations.comparison import Deliberate, Difference
-from ddhcp.core.clients.dhcp6.retries import UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
+from ddhcp.core.clients.dhcp6.retries import RETRIES_PER_T1, UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
 
 _INTERIM_S = 120
 
@@ -90,7 +90,8 @@ def _asks_again_soon(found: Difference) -> bool:
     lacks_one = any(fact.endswith(" gets") and not value for fact, value in found.outcome.facts.items())
     if not lacks_one or not found.fact.endswith(" timers"):
         return False
-    return found.ours[0] in (WITHDRAWN_RETRY_S, UNSERVED_RETRY_S) and 0 <= found.theirs[1] - found.ours[1] <= 3
+    longest_s = max(UNSERVED_RETRY_S, found.theirs[0] // RETRIES_PER_T1)
+    return WITHDRAWN_RETRY_S <= found.ours[0] <= longest_s and 0 <= found.theirs[1] - found.ours[1] <= 3
 
 
 DELIBERATE = (
