@@ -21,7 +21,8 @@ from ..core.effects import Effect
 from ..core.events import Event
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
-_NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded"))  # fields that a hand-written constructor does not take
+# Fields that a hand-written constructor does not take, and an index that a policy builds for itself.
+_NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded", "hosts"))
 
 
 class _Api:
