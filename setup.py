@@ -31,7 +31,9 @@ EXCLUDED = {  # only used for the configuration
 }
 MODULES = {
     "daemon": "effect_runner",
-    "daemon/links": "arp_probe client_link datagrams links peer_links receive_queue routed_link server_link",
+    "daemon/links": (
+        "arp_probe client_link datagrams intake links peer_links receive_queue routed_link server_link"
+    ),
     "daemon/links/dhcp6": "backlog frame_sources links6 server_socket",
     "daemon/logs": "event_log",
     "daemon/runtime": "guarded_node muted_senders",

@@ -9,7 +9,7 @@ import selectors
 from collections.abc import Callable, Iterable, MutableMapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ...core import effects as f
 from ...core import events as e
@@ -23,10 +23,11 @@ from .arp_probe import ArpProber
 from .client_link import BATCH, ClientSockets, describe_socket_error
 from .dhcp6_status import Dhcp6Status
 from .icmp_probe import IcmpProber
+from .intake import Intake
 from .interfaces import ChangeMonitor, Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
 from .peer_links import PeerLinks
-from .receive_queue import READ_FOR_S, ReceiveQueue
+from .receive_queue import ReceiveQueue
 from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
 
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
 DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS servers
-_NO_RELAY = bytes(4)
+_NO_RELAY: Final = bytes(4)
 _NO_IPV4 = "it has no IPv4 address"
 _NO_POLICY = "the configuration has no subnet for it yet (swarm.wait-for-policy)"
 _IPV6_ONLY = "it is used only for DHCPv6"
@@ -92,7 +93,7 @@ class Links:
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._is_known = is_known
         self._routes = ReversePathCheck()
-        self._queues: dict[str, ReceiveQueue] = {}  # backlog per overloaded interface
+        self._intakes: dict[str, Intake[e.DhcpReceived]] = {}
         self._states = LinkStates("client", log, counters)
         self._rescan_at = math.inf
         self._probers: dict[str, ArpProber] = {}
@@ -134,6 +135,7 @@ class Links:
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve DHCP on an interface whose sockets are open already."""
         self._clients[sockets.interface.name] = sockets
+        self._intakes[sockets.interface.name] = Intake(sockets, ReceiveQueue(self._is_known), self._counters)
         if sockets.shares_port:
             self._log.write(logging.WARNING, "dhcp-port-shared", {"interface": sockets.interface.name})
         self._watch(sockets.udp.fileno(), partial(self._on_dhcp, sockets))
@@ -283,61 +285,32 @@ class Links:
                 self._states.send_failed(error)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
-        events = self._receive(sockets)
-        name = sockets.interface.name
-        if len(events) == BATCH or name in self._queues:
-            events = self._prioritize(name, sockets, events, now)
-        feed = self._feed
+        events, feed = self._intakes[sockets.interface.name].take(now), self._feed
         carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
+        is_carried = carrier is not sockets.interface
+        checked, is_astray = _NO_RELAY, False  # the messages of a batch often come from one relay agent
         for event in events:
-            if carrier is not sockets.interface and event.destination != BROADCAST_ADDRESS:
+            if is_carried and event.destination != BROADCAST_ADDRESS:
                 event.link = carrier.name
             giaddr = event.data[24:28]
             if giaddr != _NO_RELAY:
-                relay = int.from_bytes(giaddr, "big")
-                event.is_astray = self._routes.leads_elsewhere(relay, carrier.index, now)
+                if giaddr != checked:
+                    checked = giaddr
+                    is_astray = self._routes.leads_elsewhere(int.from_bytes(giaddr, "big"), carrier.index, now)
+                event.is_astray = is_astray
             feed(event, now)
-
-    def _receive(self, sockets: ClientSockets) -> list[e.DhcpReceived]:
-        oversized = sockets.oversized
-        try:
-            events = sockets.receive()
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return []
-        self._counters["daemon.oversized"] += sockets.oversized - oversized
-        return events
-
-    def _prioritize(
-        self, name: str, sockets: ClientSockets, events: list[e.DhcpReceived], now: float
-    ) -> list[e.DhcpReceived]:
-        """Drain an overloaded socket into the priority queue, and return the messages to handle first."""
-        queue = self._queues.get(name)
-        if queue is None:
-            queue = self._queues[name] = ReceiveQueue(self._is_known)
-        queue.put(events, now)
-        until = boot_time() + READ_FOR_S
-        while len(events) == BATCH and boot_time() < until:
-            events = self._receive(sockets)
-            queue.put(events, now)
-        events = queue.take(now, is_flooded=len(events) == BATCH)
-        self._counters["daemon.crowded_out"] += queue.dropped
-        queue.dropped = 0
-        if not queue:
-            del self._queues[name]
-        return events
 
     @property
     def has_backlog(self) -> bool:
         """Whether client messages are queued for :meth:`process_backlog`."""
-        return bool(self._queues) or (self._links6 is not None and self._links6.has_backlog)
+        if any(intake.has_backlog for intake in self._intakes.values()):
+            return True
+        return self._links6 is not None and self._links6.has_backlog
 
     def process_backlog(self, now: float) -> None:
         """Handle the next batch of queued client messages."""
-        for name in list(self._queues):
-            sockets = self._clients.get(name)
-            if sockets is not None:
-                self._on_dhcp(sockets, now)
+        for name in [name for name, intake in self._intakes.items() if intake.has_backlog]:
+            self._on_dhcp(self._clients[name], now)
         if self._links6 is not None:
             self._links6.process_backlog(now)
 
@@ -425,4 +398,4 @@ class Links:
         self._unwatch(sockets.udp.fileno())
         sockets.close()
         del self._clients[sockets.interface.name]
-        self._queues.pop(sockets.interface.name, None)
+        del self._intakes[sockets.interface.name]

@@ -16,7 +16,6 @@ MAX_WAITING: Final = 8192  # per queue, about 5 MB; further messages are dropped
 AT_ONCE: Final = 64
 KNOWN_AT_ONCE: Final = 256
 FLOOD_BATCH: Final = 8  # batch size for non-renewals during a flood, so that the socket does not overflow
-READ_FOR_S: Final = 0.05  # longest time spent draining a flooded socket before replying
 SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)

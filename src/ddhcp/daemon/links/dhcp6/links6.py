@@ -16,16 +16,14 @@ from ....core import events as e
 from ....core.effects import SendDhcp6
 from ....core.policy import Policy
 from ....dhcp6.constants import SERVER_PORT
-from ....system.clock import boot_time
 from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
-from ..client_link import BATCH
 from ..dhcp6_status import Dhcp6Status
 from ..host_network import name_server_addresses6
+from ..intake import Intake
 from ..interfaces import Interface, get_interface
 from ..ipv6 import diagnose_link_local
 from ..link_states import UP, LinkStates, interface_fault
-from ..receive_queue import READ_FOR_S
 from .advertisements import AdvertisementWatch
 from .backlog import Backlog
 from .frame_sources import FrameSources
@@ -55,7 +53,7 @@ class Links6:
         self._states = LinkStates("dhcp6", log, counters)
         self._sockets: dict[str, ServerSocket] = {}
         self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
-        self._backlogs: dict[str, Backlog] = {}  # per overloaded interface
+        self._intakes: dict[str, Intake[e.Dhcp6Received]] = {}
         self._watches: dict[str, AdvertisementWatch] = {}
         self._routed: RawSender | None = None
         self._faults: dict[str, str] = {}  # of the interfaces that are up, but not served
@@ -130,49 +128,17 @@ class Links6:
     @property
     def has_backlog(self) -> bool:
         """Whether messages are queued for :meth:`process_backlog`."""
-        return bool(self._backlogs)
+        return any(intake.has_backlog for intake in self._intakes.values())
 
     def process_backlog(self, now: float) -> None:
         """Handle the next batch of queued messages."""
-        for name in list(self._backlogs):
-            self._on_readable(self._sockets[name], now)
+        for intake in [intake for intake in self._intakes.values() if intake.has_backlog]:
+            self._on_readable(intake, now)
 
-    def _on_readable(self, port: ServerSocket, now: float) -> None:
-        events = self._receive(port)
-        if len(events) == BATCH or port.interface.name in self._backlogs:
-            events = self._prioritize(port, events, now)
+    def _on_readable(self, intake: Intake[e.Dhcp6Received], now: float) -> None:
         feed = self._feed
-        for event in events:
+        for event in intake.take(now):
             feed(event, now)
-
-    def _receive(self, port: ServerSocket) -> list[e.Dhcp6Received]:
-        try:
-            events = port.receive()
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return []
-        if port.oversized:
-            self._counters["daemon.oversized"] += port.oversized
-            port.oversized = 0
-        return events
-
-    def _prioritize(self, port: ServerSocket, events: list[e.Dhcp6Received], now: float) -> list[e.Dhcp6Received]:
-        """Drain an overloaded socket into its backlog, and return the messages to handle first."""
-        name = port.interface.name
-        backlog = self._backlogs.get(name)
-        if backlog is None:
-            backlog = self._backlogs[name] = Backlog()
-        backlog.put(events, now)
-        until = boot_time() + READ_FOR_S
-        while len(events) == BATCH and boot_time() < until:
-            events = self._receive(port)
-            backlog.put(events, now)
-        events = backlog.take(now, is_flooded=len(events) == BATCH)
-        self._counters["daemon.crowded_out"] += backlog.dropped
-        backlog.dropped = 0
-        if not backlog:
-            del self._backlogs[name]
-        return events
 
     # --- interfaces -----------------------------------------------------------------------------
 
@@ -238,7 +204,8 @@ class Links6:
         port = self._sockets[interface.name] = ServerSocket(interface)
         if port.shares_port:
             self._log.write(logging.WARNING, "dhcp6-port-shared", {"interface": interface.name})
-        self._watch(port.udp.fileno(), partial(self._on_readable, port))
+        intake = self._intakes[interface.name] = Intake(port, Backlog(), self._counters)
+        self._watch(port.udp.fileno(), partial(self._on_readable, intake))
         if port.frames is not None:  # or the frames that a firewall keeps from the port would fill its buffer
             self._watch(port.frames.socket.fileno(), partial(_learn, port.frames))
         return port
@@ -259,7 +226,7 @@ class Links6:
 
     def _close(self, name: str) -> None:
         port = self._sockets.pop(name)
-        self._backlogs.pop(name, None)
+        del self._intakes[name]
         self._close_watch(name)
         self._unwatch(port.udp.fileno())
         if port.frames is not None:

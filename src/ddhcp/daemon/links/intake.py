@@ -1,0 +1,82 @@
+"""Read a client socket in batches, and choose the messages to handle next. The same for DHCPv4 and DHCPv6."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, MutableMapping
+from typing import Final, Generic, Protocol, TypeVar
+
+from ...system.clock import boot_time
+from .client_link import BATCH
+
+READ_FOR_S: Final = 0.05  # longest time spent draining a flooded socket before replying
+
+E = TypeVar("E")
+
+
+class Receiver(Protocol[E]):
+    """A socket for client messages. ``oversized`` counts the datagrams that were too long."""
+
+    oversized: int
+
+    def receive(self) -> list[E]:
+        """Read up to ``BATCH`` pending datagrams. Raises OSError."""
+
+
+class PriorityQueues(Protocol[E]):
+    """The messages that wait under overload. ``dropped`` counts overflows."""
+
+    dropped: int
+
+    def __len__(self) -> int: ...
+
+    def put(self, events: Iterable[E], now: float) -> None:
+        """Queue messages by priority."""
+
+    def take(self, now: float, *, is_flooded: bool) -> list[E]:
+        """Pop the next batch. ``is_flooded``: the socket could not be drained."""
+
+
+class Intake(Generic[E]):
+    """The messages of one client socket: in order of arrival, and by priority when more than a batch is pending.
+
+    ``has_backlog``: messages have been read but not taken, so :meth:`take` is due even if the socket is empty.
+    """
+
+    def __init__(self, receiver: Receiver[E], queues: PriorityQueues[E], counters: MutableMapping[str, int]) -> None:
+        self._receiver = receiver
+        self._queues = queues
+        self._counters = counters
+        self.has_backlog = False
+
+    def take(self, now: float) -> list[E]:
+        """Return the messages to handle next."""
+        events = self._receive()
+        if len(events) == BATCH or self.has_backlog:
+            events = self._prioritize(events, now)
+        return events
+
+    def _receive(self) -> list[E]:
+        receiver = self._receiver
+        try:
+            events = receiver.receive()
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return []
+        if receiver.oversized:
+            self._counters["daemon.oversized"] += receiver.oversized
+            receiver.oversized = 0
+        return events
+
+    def _prioritize(self, events: list[E], now: float) -> list[E]:
+        """Drain an overloaded socket into the priority queues, and return the messages to handle first."""
+        queues = self._queues
+        queues.put(events, now)
+        until = boot_time() + READ_FOR_S
+        while len(events) == BATCH and boot_time() < until:
+            events = self._receive()
+            queues.put(events, now)
+        events = queues.take(now, is_flooded=len(events) == BATCH)
+        self._counters["daemon.crowded_out"] += queues.dropped
+        queues.dropped = 0
+        self.has_backlog = len(queues) > 0
+        return events
