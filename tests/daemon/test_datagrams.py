@@ -115,3 +115,14 @@ def test_a_failed_datagram_is_passed_to_the_fallback(pair: tuple[socket.socket, 
         queue.add(payload, nowhere)
     assert [error.errno for error in queue.flush()] == [errno.EINVAL]
     assert retried == [(b"b", nowhere), (b"c", nowhere)]
+
+
+def test_batches_of_different_layouts_share_the_buffers(pair: tuple[socket.socket, socket.socket]) -> None:
+    sender, receiver = pair
+    queue, slots = SendQueue(sender, 4, 10, NAME.size), Slots(4, 10)
+    for batch in ([b"a" * 10] * 4, [b"b", b"c" * 10, b"", b"dd"], [b"eee", b"f" * 10], [b"g" * 10] * 4):
+        for payload in batch:
+            queue.add(payload, name_of(receiver))
+        assert queue.flush() == []
+        received = slots.receive(receiver.fileno())
+        assert [slots.datagram(index, length) for index, (_, _, length) in enumerate(received)] == batch

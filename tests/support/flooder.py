@@ -60,8 +60,7 @@ def main() -> None:
     batches = []
     for start in range(0, DISTINCT_MESSAGES, BATCH):
         slots = Slots(BATCH, max(map(len, frames)))
-        for index, frame in enumerate(frames[start : start + BATCH]):
-            slots.fill(index, frame)
+        slots.fill(frames[start : start + BATCH])
         batches.append(slots)
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as raw:
         raw.bind((interface, 0))

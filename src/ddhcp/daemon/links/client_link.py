@@ -13,7 +13,7 @@ from ...console.errors import StartError
 from ...core.effects import SendDhcp
 from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
-from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
+from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps
 from .interfaces import Interface
 from .server_port import bind_server_port
 
@@ -23,7 +23,7 @@ _SO_RCVBUFFORCE = 33
 _IP_PKTINFO: Final = 8
 _IPPROTO_IP: Final = int(socket.IPPROTO_IP)
 _MSG_TRUNC: Final = int(socket.MSG_TRUNC)  # an int, because enum operations are slow
-_AF_INET = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
+_AF_INET: Final = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
 _NAME: Final = struct.Struct("!HHI8x")  # struct sockaddr_in: family, port, address
 _SOURCE: Final = struct.Struct("!4xI8x")  # just the address of a sockaddr_in
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(12)
@@ -33,10 +33,11 @@ _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, _IPPROTO_IP, _IP_PKT
 # Received ancillary data: the timestamp, then the packet info. Headers are compared as raw bytes, which is faster than
 # unpacking them.
 _CONTROL_BYTES: Final = STAMP.size + _SENT_CONTROL_BYTES
-_RECEIVED_INFO: Final = struct.Struct(f"@{HEADER.size}sll{HEADER.size}s8x4s{_SENT_CONTROL_BYTES - _PACKET_INFO.size}x")
+_RECEIVED_INFO: Final = struct.Struct(f"@{STAMP.size}x{HEADER.size}s8x4s{_SENT_CONTROL_BYTES - _PACKET_INFO.size}x")
 _RECEIVED_BYTES: Final = _CONTROL_BYTES - (_SENT_CONTROL_BYTES - _PACKET_INFO.size)
 _ETHERNET: Final = b"\x01\x06"  # type and size of a client's hardware address
 _BROADCAST: Final = b"\xff\xff\xff\xff"
+_NO_MAC: Final = bytes(6)
 _FRESH_S: Final = 0.05  # shorter queueing delays are ignored
 BATCH: Final = 64  # datagrams read per socket and loop iteration; they share one commit
 MAX_DHCP_BYTES: Final = 4096  # longer datagrams are dropped
@@ -89,30 +90,29 @@ class ClientSockets:
             received = slots.receive(self._udp_descriptor)
         except ConnectionRefusedError:  # ICMP port unreachable for an earlier reply
             return []
-        payload = slots.payload
+        if not received:
+            return []
         sources = slots.socket_addresses(len(received), _SOURCE)
         infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
         events = []
-        start = 0
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
         may_be_late = True  # once one datagram is fresh, all later ones are
         destination, destination_bytes = constants.BROADCAST_ADDRESS, _BROADCAST
-        for (control_size, flags, length), (source,), info in zip(received, sources, infos, strict=True):
+        for index, (control_size, flags, length) in enumerate(received):
             if flags & _MSG_TRUNC:
                 self.oversized += 1
             else:
                 late_s = 0.0
-                stamp, seconds, nanoseconds, header, to = info
+                header, to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
                     to = _BROADCAST
                 elif may_be_late:
-                    late_s = queueing_delay_s(stamp, seconds, nanoseconds, wall_now)
+                    late_s = slots.queueing_delay_s(index, wall_now)
                     may_be_late = late_s >= _FRESH_S
                 if to != destination_bytes:  # usually the same as for the previous datagram
                     destination, destination_bytes = int.from_bytes(to, "big"), to
-                data = payload[start : start + length].tobytes()
-                events.append(DhcpReceived(name, data, source, destination, late_s))
-            start += MAX_DHCP_BYTES
+                data = slots.datagram(index, length)
+                events.append(DhcpReceived(name, data, sources[index][0], destination, late_s))
         return events
 
     def send(self, effect: SendDhcp) -> None:
@@ -128,7 +128,7 @@ class ClientSockets:
 
     def _send_frame(self, payload: bytes, mac: bytes, source: int, address: int, port: int) -> None:
         self._ip_id = (self._ip_id + 1) & 0xFFFF
-        own = self.interface.mac or bytes(6)
+        own = self.interface.mac or _NO_MAC
         self._frames.add(udp_frame(own, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
 
     def _send_to_hardware_address(self, payload: bytes, name: bytes) -> bool:

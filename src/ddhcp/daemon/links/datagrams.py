@@ -16,6 +16,7 @@ from . import mmsg
 _RECEIVED: Final = struct.Struct(
     f"@{mmsg.CONTROL_SIZE_AT}xNi{mmsg.LENGTH_AT - mmsg.FLAGS_AT - 4}xI{mmsg.MESSAGE_SIZE - mmsg.LENGTH_AT - 4}x"
 )
+_MESSAGE_SIZE: Final = mmsg.MESSAGE_SIZE
 
 SO_TIMESTAMPNS: Final = 35  # <asm-generic/socket.h>: wall-clock receive timestamps
 HEADER: Final = struct.Struct("@Nii")  # struct cmsghdr: size, level and type of a piece of control data
@@ -35,29 +36,20 @@ def enable_timestamps(sock: socket.socket) -> None:
             raise
 
 
-def queueing_delay_s(header: bytes, seconds: int, nanoseconds: int, wall_now: float) -> float:
-    """Return a datagram's queueing delay from its timestamp, or 0 without one.
-
-    A wall clock step can make queued datagrams look late, which is no worse than losing them.
-    """
-    if header != _STAMP_HEADER:
-        return 0.0
-    late_s = wall_now - (seconds + nanoseconds / 1e9)
-    return late_s if late_s > 0.0 else 0.0
-
-
 class Slots:
     """Preallocated recvmmsg and sendmmsg buffers for ``count`` messages.
 
-    Message i has ``size`` bytes of ``payload`` from i × ``size`` on, ``name_size`` of ``names`` for its address, and
-    ``control_size`` of ``control``.
+    Message i has ``name_size`` bytes of ``names`` for its address, and ``control_size`` of ``control``. If it was
+    received, it has up to ``size`` bytes of ``payload`` from i × ``size`` on. An instance either receives or sends.
     """
 
     def __init__(self, count: int, size: int, name_size: int = 0, control_size: int = 0) -> None:
         self.count = count
         self.size = size
+        self._control_size = control_size
         # Unlike a bytearray, an mmap uses no memory for pages that are never touched.
-        self.payload = memoryview(mmap.mmap(-1, count * size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))
+        self._memory = mmap.mmap(-1, count * size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
+        self.payload = memoryview(self._memory)
         self.names = bytearray(count * name_size)
         self.control = bytearray(count * control_size)
         self._headers = bytearray(count * mmsg.MESSAGE_SIZE)
@@ -70,46 +62,72 @@ class Slots:
         mmsg.init_headers(
             self._headers, self._parts, count, (payload[1], size), (names[1], name_size), (control[1], control_size)
         )
+        self._payload_address = payload[1]
         self._pristine = bytes(self._headers)
-        self._sizes = memoryview(self._parts).cast("P")  # base and size in turn
+        self._used = 0  # bytes of the headers, by the latest batch
+        self._vectors = memoryview(self._parts).cast("P")  # base and size in turn
+        self._starts = list(range(0, count * size, size))
         self._lengths = [size] * count
 
     def receive(self, descriptor: int) -> list[tuple[int, int, int]]:
         """Receive up to ``count`` messages, and return (control size, flags, length) for each. Raises OSError."""
-        self._headers[:] = self._pristine  # the kernel has overwritten the sizes of names and control data
-        count = mmsg.receive(descriptor, self._address, self.count)
-        return list(_RECEIVED.iter_unpack(memoryview(self._headers)[: count * mmsg.MESSAGE_SIZE])) if count else []
+        if self._used:  # the kernel has overwritten the sizes of names and control data
+            self._headers[: self._used] = self._pristine[: self._used]
+            self._used = 0
+        self._used = mmsg.receive(descriptor, self._address, self.count) * _MESSAGE_SIZE
+        return list(_RECEIVED.iter_unpack(self._headers[: self._used])) if self._used else []
+
+    def datagram(self, index: int, length: int) -> bytes:
+        """Return the first ``length`` bytes of a received message."""
+        start = index * self.size
+        return self._memory[start : start + length]
 
     def socket_addresses(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
         """Unpack the first ``count`` socket addresses with ``form``, whose size must be ``name_size``."""
-        return list(form.iter_unpack(memoryview(self.names)[: count * form.size])) if count else []
+        return list(form.iter_unpack(self.names[: count * form.size])) if count else []
 
     def ancillary_data(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
         """Unpack the first ``count`` messages' ancillary data with ``form``, whose size must be ``control_size``.
 
         Bytes beyond the received length are stale.
         """
-        return list(form.iter_unpack(memoryview(self.control)[: count * form.size])) if count else []
+        return list(form.iter_unpack(self.control[: count * form.size])) if count else []
 
-    def fill(self, index: int, payload: bytes) -> None:
-        """Copy ``payload`` (at most ``size`` bytes) into datagram buffer ``index``."""
-        start, length = index * self.size, len(payload)
-        self.payload[start : start + length] = payload
-        if self._lengths[index] != length:  # most replies are as long as the one before
-            self._lengths[index] = length
-            self._sizes[2 * index + 1] = length
+    def queueing_delay_s(self, index: int, wall_now: float) -> float:
+        """Return a received message's queueing delay from the timestamp that begins its ancillary data, else 0.
 
-    def payload_of(self, index: int) -> bytes:
-        """Return the payload that :meth:`fill` stored in datagram buffer ``index``."""
-        start = index * self.size
-        return bytes(self.payload[start : start + self._lengths[index]])
+        A wall clock step can make queued datagrams look late, which is no worse than losing them.
+        """
+        stamp: tuple[bytes, int, int] = STAMP.unpack_from(self.control, index * self._control_size)
+        header, seconds, nanoseconds = stamp
+        if header != _STAMP_HEADER:
+            return 0.0
+        late_s = wall_now - (seconds + nanoseconds / 1e9)
+        return late_s if late_s > 0.0 else 0.0
+
+    def fill(self, payloads: list[bytes], names: bytes = b"") -> None:
+        """Store up to ``count`` messages of at most ``size`` bytes to be sent, and their concatenated addresses.
+
+        The payloads lie back to back, which takes one copy and touches few pages.
+        """
+        start = 0
+        for index, payload in enumerate(payloads):
+            length = len(payload)
+            if self._starts[index] != start:  # most batches have the layout of the one before
+                self._starts[index] = start
+                self._vectors[2 * index] = self._payload_address + start
+            if self._lengths[index] != length:
+                self._lengths[index] = self._vectors[2 * index + 1] = length
+            start += length
+        self._memory[:start] = b"".join(payloads)
+        self.names[: len(names)] = names
 
     def send(self, descriptor: int, first: int, end: int) -> int:
         """Send datagram buffers ``first`` to ``end`` (exclusive), and return the number sent.
 
         Raises OSError if the first fails.
         """
-        return mmsg.send(descriptor, self._address + first * mmsg.MESSAGE_SIZE, end - first)
+        return mmsg.send(descriptor, self._address + first * _MESSAGE_SIZE, end - first)
 
 
 class SendQueue:
@@ -130,9 +148,9 @@ class SendQueue:
         self._socket = sock
         self._descriptor = sock.fileno()
         self._slots = Slots(count, size, name_size, control_size)
-        self._name_size = name_size
         self._fallback = fallback
-        self._waiting = 0
+        self._payloads: list[bytes] = []
+        self._names: list[bytes] = []
         self._errors: list[OSError] = []
 
     def set_control(self, control: bytes) -> None:
@@ -142,21 +160,17 @@ class SendQueue:
         slots.control[:] = control.ljust(len(slots.control) // slots.count, b"\0") * slots.count
 
     def add(self, payload: bytes, name: bytes = b"") -> None:
-        """Queue ``payload`` for the socket address ``name``. Raises OSError if it is longer than ``size``."""
-        slots, index = self._slots, self._waiting
-        if len(payload) > slots.size:
+        """Queue ``payload`` for the address ``name`` of ``name_size`` bytes. Raises OSError if it exceeds ``size``."""
+        if len(payload) > self._slots.size:
             raise OSError(errno.EMSGSIZE, os.strerror(errno.EMSGSIZE))
-        slots.fill(index, payload)
-        if name:
-            slots.names[index * self._name_size : (index + 1) * self._name_size] = name
-        self._waiting += 1
-        if self._waiting == slots.count:
+        self._payloads.append(payload)
+        self._names.append(name)
+        if len(self._payloads) == self._slots.count:
             self.send_waiting()
 
     def flush(self) -> list[OSError]:
         """Send the queued datagrams, and return one error per datagram lost since the last flush."""
-        if self._waiting:
-            self.send_waiting()
+        self.send_waiting()
         if not self._errors:
             return []
         errors, self._errors = self._errors, []
@@ -164,12 +178,16 @@ class SendQueue:
 
     def send_waiting(self) -> None:
         """Send the queued datagrams, keeping errors for :meth:`flush`."""
-        first, end, self._waiting = 0, self._waiting, 0
-        while first < end:
+        payloads, names = self._payloads, self._names
+        if not payloads:
+            return
+        self._payloads, self._names = [], []
+        self._slots.fill(payloads, b"".join(names))
+        first = 0
+        while first < len(payloads):
             try:
-                first += self._slots.send(self._descriptor, first, end)
+                first += self._slots.send(self._descriptor, first, len(payloads))
             except OSError as error:
-                name = bytes(self._slots.names[first * self._name_size : (first + 1) * self._name_size])
-                if not self._fallback(self._slots.payload_of(first), name):
+                if not self._fallback(payloads[first], names[first]):
                     self._errors.append(error)
                 first += 1  # skip the failed datagram

@@ -9,6 +9,7 @@ import socket
 from ...system import libc
 
 _TRY_LATER = (errno.EAGAIN, errno.EINTR)
+_DONT_WAIT = int(socket.MSG_DONTWAIT)
 
 
 class IoVec(ctypes.Structure):
@@ -51,15 +52,15 @@ def send(descriptor: int, messages: int, count: int) -> int:
 
     Raises OSError when the first one cannot be sent.
     """
-    return libc.checked(_sendmmsg(descriptor, messages, count, socket.MSG_DONTWAIT))
+    return libc.checked(_sendmmsg(descriptor, messages, count, _DONT_WAIT))
 
 
 def receive(descriptor: int, messages: int, count: int) -> int:
     """Call recvmmsg on ``count`` headers at address ``messages``; return the number received. Raises OSError."""
-    done = _recvmmsg(descriptor, messages, count, socket.MSG_DONTWAIT, None)
-    if done < 0 and ctypes.get_errno() in _TRY_LATER:
-        return 0
-    return libc.checked(done)
+    done = _recvmmsg(descriptor, messages, count, _DONT_WAIT, None)
+    if done >= 0:
+        return done
+    return 0 if ctypes.get_errno() in _TRY_LATER else libc.checked(done)
 
 
 def pin(area: bytearray | memoryview) -> tuple[object, int]:

@@ -12,7 +12,7 @@ from ...console.errors import StartError
 from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
-from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
+from .datagrams import STAMP, SendQueue, Slots, enable_timestamps
 from .interfaces import LINK_LOCAL, Interface
 
 BATCH = 64  # datagrams read per socket and loop iteration
@@ -20,6 +20,7 @@ _RECEIVE_BUFFER_BYTES = 1 << 20
 _NAME: Final = struct.Struct("@HH4x16sI")  # struct sockaddr_in6: family, port in network byte order, address, scope
 _SENDER: Final = struct.Struct("@8x16s4x")
 _IPV4_SENDER: Final = struct.Struct("@4x4s20x")  # a struct sockaddr_in, in the same space
+_STAMP_SIZE: Final = STAMP.size
 IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 
 
@@ -51,7 +52,7 @@ class PeerReceiver:
     def __init__(self, is_ipv4: bool = False) -> None:
         self._is_ipv4 = is_ipv4
         # The extra byte lets the core detect oversized datagrams.
-        self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, STAMP.size)
+        self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, _STAMP_SIZE)
 
     def receive_from(self, sock: socket.socket, *, is_multicast: bool) -> list[SwarmReceived]:
         """Read up to ``BATCH`` pending datagrams with their queueing delays. Raises OSError."""
@@ -60,21 +61,16 @@ class PeerReceiver:
             received = slots.receive(sock.fileno())
         except ConnectionRefusedError:
             return []
-        payload = slots.payload
         sources: list[tuple[bytes, ...]]
         if self._is_ipv4:
             sources = [(IPV4_MAPPED + name[0],) for name in slots.socket_addresses(len(received), _IPV4_SENDER)]
         else:
             sources = slots.socket_addresses(len(received), _SENDER)
-        stamps = slots.ancillary_data(len(received), STAMP)
         events = []
-        start = 0
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
-        for (control_size, _, length), (source,), stamp in zip(received, sources, stamps, strict=True):
-            header, seconds, nanoseconds = stamp
-            late_s = queueing_delay_s(header, seconds, nanoseconds, wall_now) if control_size >= STAMP.size else 0.0
-            events.append(SwarmReceived(bytes(payload[start : start + length]), source, is_multicast, late_s))
-            start += slots.size
+        for index, (control_size, _, length) in enumerate(received):
+            late_s = slots.queueing_delay_s(index, wall_now) if control_size >= _STAMP_SIZE else 0.0
+            events.append(SwarmReceived(slots.datagram(index, length), sources[index][0], is_multicast, late_s))
         return events
 
 

@@ -45,11 +45,13 @@ class FrameSources:
                 count = len(slots.receive(self._descriptor))
             except OSError:  # the interface went down, which netlink reports too
                 return
+            if not count:
+                return
             if len(self._recent) >= MAX_REMEMBERED:
                 self._older, self._recent = self._recent, {}
-            addresses = _SOURCE_ADDRESS.iter_unpack(slots.payload[: count * _SOURCE_ADDRESS.size])
-            for (address,), (mac,) in zip(addresses, slots.socket_addresses(count, _SOURCE_MAC), strict=True):
-                self._recent[address] = mac
+            addresses = list(_SOURCE_ADDRESS.iter_unpack(slots.payload[: count * _SOURCE_ADDRESS.size]))
+            for index, mac in enumerate(slots.socket_addresses(count, _SOURCE_MAC)):
+                self._recent[addresses[index][0]] = mac[0]
             if count < _BATCH:
                 return
 

@@ -13,7 +13,7 @@ from ....core.effects import SendDhcp6
 from ....core.events import Dhcp6Received
 from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
 from ..client_link import BATCH, MAX_DHCP_BYTES, MAX_REPLY_BYTES, enlarge_buffer
-from ..datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
+from ..datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps
 from ..interfaces import Interface
 from ..server_port import bind_server_port
 from .frame_sources import FrameSources
@@ -31,7 +31,7 @@ _NAME: Final = struct.Struct("!HH4x16s4x")
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(20)
 _PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}s16si")  # the header and in6_pktinfo: own address, interface
 _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, int(socket.IPPROTO_IPV6), socket.IPV6_PKTINFO)
-_RECEIVED_INFO: Final = struct.Struct(f"@{HEADER.size}sll{HEADER.size}s16s{_SENT_CONTROL_BYTES - HEADER.size - 16}x")
+_RECEIVED_INFO: Final = struct.Struct(f"@{STAMP.size}x{HEADER.size}s16s{_SENT_CONTROL_BYTES - HEADER.size - 16}x")
 _RECEIVED_BYTES: Final = STAMP.size + _PACKET_INFO.size
 
 
@@ -77,23 +77,22 @@ class ServerSocket:
         received = slots.receive(self._descriptor)
         sources = slots.socket_addresses(len(received), _NAME)
         infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
-        payload = slots.payload
         events = []
-        start = 0
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
         may_be_late = True  # once one datagram is fresh, all later ones are
         has_learnt = False
-        for (control_size, flags, length), (_, port, source), info in zip(received, sources, infos, strict=True):
+        for index, (control_size, flags, length) in enumerate(received):
             if flags & _MSG_TRUNC:
                 self.oversized += 1
             else:
-                data: bytes = payload[start : start + length].tobytes()
+                data = slots.datagram(index, length)
+                _, port, source = sources[index]
                 late_s, mac, sender = 0.0, b"", int.from_bytes(source, "big")
-                stamp, seconds, nanoseconds, header, to = info
+                header, to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
                     to = _ANY
                 elif may_be_late:
-                    late_s = queueing_delay_s(stamp, seconds, nanoseconds, wall_now)
+                    late_s = slots.queueing_delay_s(index, wall_now)
                     may_be_late = late_s >= _FRESH_S
                 is_multicast = to == _ANY or to[0] == _MULTICAST
                 if data and data[0] == RELAY_FORWARD:
@@ -104,7 +103,6 @@ class ServerSocket:
                         has_learnt = True
                     mac = frames.mac_of(source)
                 events.append(Dhcp6Received(name, data, sender, port, is_multicast, mac, late_s))
-            start += MAX_DHCP_BYTES
         return events
 
     def _note_relay(self, relay: int, own: bytes) -> None:
