@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import socket
 import struct
-from collections import OrderedDict
 from typing import Final
 
 from ...core.effects import ProbeAddress
@@ -13,6 +12,7 @@ from ...core.events import AddressProbed
 from ...primitives.identifiers import Address
 from .datagrams import SendQueue
 from .interfaces import Interface
+from .pending_probes import PendingProbes
 
 _ETH_P_ARP = 0x0806
 _ARP: Final = struct.Struct("!HHBBH6sI6sI")
@@ -20,7 +20,10 @@ _ETHERNET: Final = struct.Struct("!6s6sH")
 _FRAME_SIZE = _ETHERNET.size + _ARP.size
 _REQUEST, _REPLY = 1, 2
 _IPV4 = 0x0800
-_BROADCAST = b"\xff" * 6
+_BROADCAST: Final = b"\xff" * 6
+# The Ethernet type and the fields of a request up to the sender, which never change.
+_REQUEST_HEADER: Final = struct.pack("!HHHBBH", _ETH_P_ARP, 1, _IPV4, 6, 4, _REQUEST)
+_REQUEST_FRAME: Final = struct.Struct("!6s6s10s6sI6xI")
 _BATCH = 64  # probes sent with one system call
 _SO_ATTACH_FILTER = 26
 # Classic BPF (code, jump if true, jump if false, constant). It drops ARP requests: in a burst, those of other servers
@@ -43,7 +46,7 @@ class ArpProber:
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._pending: OrderedDict[Address, float] = OrderedDict()  # timeouts by address, the oldest probe first
+        self._pending = PendingProbes()
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
             header = struct.pack("HP", len(_IS_REPLY), ctypes.addressof(_FILTER))
@@ -61,9 +64,7 @@ class ArpProber:
     def probe(self, effect: ProbeAddress, interface: Interface, now: float) -> None:
         """Queue an ARP probe for :meth:`flush`. ``interface``: its current state."""
         self._interface = interface
-        self._expire(now)
-        self._pending[effect.address] = now + effect.timeout_s
-        self._pending.move_to_end(effect.address)
+        self._pending.add(effect.address, effect.timeout_s, now)
         sender = own_address_near(interface, effect.address) if effect.is_ordinary else 0
         self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender))
 
@@ -79,18 +80,12 @@ class ArpProber:
             except BlockingIOError:
                 return None
             user = parse_sender(frame, self._interface.mac or b"")
-            if user is not None and self._pending.get(user[0], 0.0) >= now:
-                del self._pending[user[0]]
+            if user is not None and self._pending.accept(user[0], now):
                 return AddressProbed(self._interface.name, user[0], True, user[1])
 
     def is_done(self, now: float) -> bool:
         """Return whether all ARP probes have been answered or have timed out."""
-        self._expire(now)
-        return not self._pending
-
-    def _expire(self, now: float) -> None:
-        while self._pending and self._pending[next(iter(self._pending))] < now:
-            self._pending.popitem(last=False)
+        return self._pending.is_done(now)
 
     def close(self) -> None:
         """Close the ARP socket."""
@@ -99,14 +94,16 @@ class ArpProber:
 
 def own_address_near(interface: Interface, address: int) -> int:
     """Return the interface's first address in the network of ``address``, or 0: hosts may not answer any other."""
-    own = (interface.ipv4, *interface.more_ipv4) if interface.ipv4 else ()
-    return next((each for each, prefix_len in own if not (each ^ address) >> (32 - prefix_len)), 0)
+    if interface.ipv4 is not None:
+        for own, prefix_len in (interface.ipv4, *interface.more_ipv4):
+            if not (own ^ address) >> (32 - prefix_len):
+                return own
+    return 0
 
 
 def probe_frame(mac: bytes, address: int, sender: int = 0) -> bytes:
     """Build an ARP request. Without ``sender`` it is a probe (RFC 5227 2.1.1), from which no cache learns."""
-    arp = _ARP.pack(1, _IPV4, 6, 4, _REQUEST, mac, sender, bytes(6), address)
-    return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
+    return _REQUEST_FRAME.pack(_BROADCAST, mac, _REQUEST_HEADER, mac, sender, address)
 
 
 def parse_sender(frame: bytes, own_mac: bytes) -> tuple[Address, bytes] | None:

@@ -5,45 +5,54 @@ from __future__ import annotations
 import os
 import socket
 import struct
-from collections import OrderedDict
+from typing import Final
 
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
 from ...core.state.lease import UNIDENTIFIED
 from ...primitives.identifiers import Address
+from .datagrams import SendQueue
+from .pending_probes import PendingProbes
 
-_ECHO_REPLY, _ECHO_REQUEST = 0, 8
+_ECHO_REPLY: Final = 0
+_ECHO_REQUEST: Final = 8
 _SOL_RAW, _ICMP_FILTER = 255, 1  # raw(7)
-_TOKEN_SIZE = 12  # identifier, sequence number and data
-_MAX_PACKET = 128
-_BATCH = 64
+_TOKEN_SIZE: Final = 12  # identifier, sequence number and data
+_REQUEST: Final = struct.Struct(f"!BxH{_TOKEN_SIZE}s")  # type, code 0, checksum, token
+_AF_INET: Final = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
+_NAME: Final = struct.Struct("!H2xI8x")  # struct sockaddr_in: family, address
+_MAX_PACKET: Final = 128
+_BATCH: Final = 64
 
 
 class IcmpProber:
     """A raw ICMP socket. Raises OSError if it cannot be opened."""
 
     def __init__(self) -> None:
-        self._pending: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # deadline and token, by address
+        self._pending = PendingProbes()
+        self._random = b""  # for the next tokens
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMP)
         self._socket.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF ^ 1 << _ECHO_REPLY))
+        self._requests = SendQueue(self._socket, _BATCH, _REQUEST.size, _NAME.size)
 
     def fileno(self) -> int:
         """The descriptor to watch for ICMP echo replies."""
         return self._socket.fileno()
 
     def probe(self, effect: ProbeAddress, now: float) -> None:
-        """Send an ICMP echo request to detect an address conflict. Raises OSError."""
-        while self._pending and next(iter(self._pending.values()))[0] < now:
-            self._pending.popitem(last=False)
-        token = os.urandom(_TOKEN_SIZE)  # so that only a host that saw the request can take the address out of service
-        self._pending.pop(effect.address, None)
-        self._pending[effect.address] = now + effect.timeout_s, token
-        head = bytes((_ECHO_REQUEST, 0))
-        checksum = -int.from_bytes(head + token, "big") % 0xFFFF  # RFC 1071
-        destination = socket.inet_ntoa(effect.address.to_bytes(4, "big"))
-        self._socket.sendto(head + checksum.to_bytes(2, "big") + token, (destination, 0))
+        """Queue an ICMP echo request for :meth:`flush`."""
+        # A random token, so that only a host that saw the request can take the address out of service.
+        random = self._random or os.urandom(_BATCH * _TOKEN_SIZE)
+        token, self._random = random[:_TOKEN_SIZE], random[_TOKEN_SIZE:]
+        self._pending.add(effect.address, effect.timeout_s, now, token)
+        checksum = -(int.from_bytes(token, "big") % 0xFFFF + (_ECHO_REQUEST << 8)) % 0xFFFF  # RFC 1071
+        self._requests.add(_REQUEST.pack(_ECHO_REQUEST, checksum, token), _NAME.pack(_AF_INET, effect.address))
 
-    def receive(self) -> list[AddressProbed]:
+    def flush(self) -> list[OSError]:
+        """Send the queued echo requests and return the errors."""
+        return self._requests.flush()
+
+    def receive(self, now: float) -> list[AddressProbed]:
         """Read the pending replies to this node's ICMP echo requests. Raises OSError."""
         found = []
         for _ in range(_BATCH):
@@ -52,8 +61,7 @@ class IcmpProber:
             except BlockingIOError:
                 break
             address, icmp = int.from_bytes(packet[12:16], "big"), packet[(packet[0] & 0xF) * 4 :]
-            if address in self._pending and icmp[4:] == self._pending[address][1]:
-                del self._pending[address]
+            if self._pending.accept(address, now, icmp[4:]):
                 found.append(AddressProbed("", Address(address), True, UNIDENTIFIED))
         return found
 

@@ -169,7 +169,7 @@ class Links:
         self._rescan_at = boot_time()
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
-        """Send an ARP probe or an ICMP echo request. Raises OSError."""
+        """Queue an ARP probe or an ICMP echo request. Raises OSError."""
         if not effect.link:
             if self._icmp is None:
                 self._icmp = IcmpProber()
@@ -187,7 +187,7 @@ class Links:
 
     def _on_icmp(self, prober: IcmpProber, now: float) -> None:
         try:
-            events = prober.receive()
+            events = prober.receive(now)
         except OSError:
             self._counters["daemon.receive_errors"] += 1
             return
@@ -282,6 +282,9 @@ class Links:
             self._links6.flush()
         for prober in self._probers.values():
             for error in prober.flush():
+                self._states.send_failed(error)
+        if self._icmp is not None:
+            for error in self._icmp.flush():
                 self._states.send_failed(error)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:

@@ -88,12 +88,12 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
                     # Only the last attempt is broadcast, for a client behind a repeater that rewrites MAC addresses.
                     link.send(macs[address] + frame[6:] if attempts_left else frame)
                 if not on_link:
-                    with contextlib.suppress(OSError):  # no route
-                        icmp.probe(ProbeAddress("", Address(address), ATTEMPT_S), time.monotonic())
+                    icmp.probe(ProbeAddress("", Address(address), ATTEMPTS * ATTEMPT_S), time.monotonic())
+            icmp.flush()  # an address without a route stays silent
             deadline = time.monotonic() + ATTEMPT_S
             while silent and (left_s := deadline - time.monotonic()) > 0:
                 ready = select.select([each.fileno() for each in links] + [icmp.fileno()], [], [], left_s)[0]
-                silent -= {reply.address for reply in icmp.receive()}
+                silent -= {reply.address for reply in icmp.receive(time.monotonic())}
                 senders = (parse_sender(x.recv(_MAX_FRAME), links[x].mac) for x in links if x.fileno() in ready)
                 silent -= {sender[0] for sender in senders if sender is not None}
     return macs.keys() - silent

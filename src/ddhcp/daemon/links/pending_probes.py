@@ -1,0 +1,37 @@
+"""The conflict probes that await a reply."""
+
+from __future__ import annotations
+
+import math
+
+
+class PendingProbes:
+    """The latest probe of each address: its timeout, and the token that a reply must contain.
+
+    Nearly all probes time out. They are kept in two generations, and forgotten a generation at a time.
+    """
+
+    def __init__(self) -> None:
+        self._recent: dict[int, tuple[float, bytes]] = {}
+        self._older: dict[int, tuple[float, bytes]] = {}
+        self._until = self._older_until = -math.inf  # the last timeout of all, and of the older generation
+
+    def add(self, address: int, timeout_s: float, now: float, token: bytes = b"") -> None:
+        """Note that a probe is sent."""
+        if now > self._older_until:
+            self._older, self._recent, self._older_until = self._recent, {}, self._until
+        self._recent[address] = now + timeout_s, token
+        self._until = max(self._until, now + timeout_s)
+
+    def accept(self, address: int, now: float, token: bytes = b"") -> bool:
+        """Return whether a reply is the first in time to the latest probe of ``address``."""
+        probe = self._recent.get(address) or self._older.get(address)
+        if probe is None or probe[0] < now or probe[1] != token:
+            return False
+        self._recent.pop(address, None)
+        self._older.pop(address, None)
+        return True
+
+    def is_done(self, now: float) -> bool:
+        """Return whether no more replies are awaited."""
+        return now > self._until or not (self._recent or self._older)
