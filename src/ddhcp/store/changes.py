@@ -5,7 +5,8 @@ from __future__ import annotations
 import marshal
 import sqlite3
 from collections.abc import Callable, Iterable
-from dataclasses import astuple
+from dataclasses import fields
+from operator import attrgetter
 from typing import Any, Final
 
 from ..core.effects import (
@@ -52,6 +53,9 @@ _INSERTS: Final = [  # by the number of rows
 
 _LEASE_VALUES: Final = 17  # per row, in the order of StoredLease's fields
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
+# Unlike dataclasses.astuple, these do not copy the values.
+_peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
+_node_values: Final = attrgetter(*[each.name for each in fields(StoredNode)])
 _DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
     "lease": ForgetLease,
     "block": ForgetBlock,
@@ -87,12 +91,12 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         claim = effect.claim
         return "claim", claim.index, claim.owner_id, claim.owner, claim.closed_until
     if isinstance(effect, SavePeer):
-        return "peer", *astuple(effect.peer)
+        return "peer", *_peer_values(effect.peer)
     if isinstance(effect, SaveHost):
         host = effect.host
         return "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed
     if isinstance(effect, SaveNode):
-        return "node", *astuple(effect.node)
+        return "node", *_node_values(effect.node)
     if isinstance(effect, SaveReplicaSet):
         row = effect.replica_set
         members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered, x.is_cleared) for x in row.members]
@@ -111,9 +115,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
 def unpack(data: bytes) -> list[StoreEffect]:
     """Deserialize a batch of lease store changes; saved leases come first."""
     leases, others = marshal.loads(data)
-    effects: list[StoreEffect] = []
-    for at in range(0, len(leases), _LEASE_VALUES):
-        effects.append(SaveLease(StoredLease(*leases[at : at + _LEASE_VALUES])))
+    effects: list[StoreEffect] = [SaveLease(_lease_at(leases, at)) for at in range(0, len(leases), _LEASE_VALUES)]
     for tag, *values in others:
         if tag == "block":
             effects.append(SaveBlock(StoredBlock(*values)))
@@ -136,6 +138,15 @@ def unpack(data: bytes) -> list[StoreEffect]:
             table, key = values
             effects.append(_DELETIONS[table](key))
     return effects
+
+
+def _lease_at(row: list[Any], at: int) -> StoredLease:
+    # Spelt out, because compiled code calls a constructor directly only if it can count the arguments.
+    return StoredLease(
+        row[at], row[at + 1], row[at + 2], row[at + 3], row[at + 4], row[at + 5], row[at + 6], row[at + 7],
+        row[at + 8], row[at + 9], row[at + 10], row[at + 11], row[at + 12], row[at + 13], row[at + 14], row[at + 15],
+        row[at + 16],
+    )  # fmt: skip
 
 
 class Changes:

@@ -6,19 +6,22 @@ import contextlib
 import os
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from typing import Final
 
 from ..core.effects import Effect, Key, StoreEffect, key_of
 from ..primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
 from .writer import CommitResult, Writer, WriterExited
 
-MAX_WAITING = 24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
+MAX_WAITING: Final = (
+    24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
+)
 STALLED_AFTER_S = 5.0  # a commit that takes longer counts as failing: its clients have retransmitted by then
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, init=False)
 class Batch:
     """The lease database rows of one commit, and the replies and other actions that wait for it.
 
@@ -26,10 +29,13 @@ class Batch:
     be dropped. ``is_recreated``: the store was recreated, so all earlier rows must be saved again.
     """
 
-    rows: dict[Key, StoreEffect] = field(default_factory=dict)
-    waiting: list[Effect] = field(default_factory=list)
-    error: str | None = None
-    is_recreated: bool = False
+    rows: dict[Key, StoreEffect]
+    waiting: list[Effect]
+    error: str | None
+    is_recreated: bool
+
+    def __init__(self) -> None:
+        self.rows, self.waiting, self.error, self.is_recreated = {}, [], None, False
 
 
 class Committer:
@@ -88,7 +94,7 @@ class Committer:
         self._begin()
 
     def take_done(self) -> list[Batch]:
-        """Return the completed lease store write batches in order."""
+        """Return completed lease store write batches in order. The descriptor stays readable if there are more."""
         if self._writer is None:
             return self._commit_inline()
         return self._take_results(0.0)
@@ -122,20 +128,20 @@ class Committer:
 
     def _take_results(self, wait_s: float) -> list[Batch]:
         assert self._writer is not None
-        done: list[Batch] = []
         try:
-            for result in self._writer.results(wait_s):
-                done.append(self._conclude(result))
+            result = self._writer.result(wait_s)
         except WriterExited as error:
             self.failure = str(error)
-        return done
+            return []
+        return [] if result is None else [self._conclude(result)]
 
     def _conclude(self, result: CommitResult) -> Batch:
         if result.is_retry or self._in_flight is None:
             batch = Batch()
         else:
             batch, self._in_flight = self._in_flight, None
-        batch.rows = self._unwritten | batch.rows
+        if self._unwritten:
+            batch.rows = self._unwritten | batch.rows
         batch.error, batch.is_recreated = result.error, result.is_recreated
         self._unwritten = {} if batch.error is None else batch.rows
         if batch.error is None and batch.rows:

@@ -15,9 +15,8 @@ import socket
 import struct
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
-from typing import NoReturn, Protocol
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, NoReturn, Protocol
 
 from ..core.effects import StoreEffect, key_of
 from ..system import libc, syscalls
@@ -35,8 +34,7 @@ _LARGE_BATCH_BYTES = 1 << 20  # shared memory beyond this is released after use
 _MAX_ERROR_CHARACTERS = 4096
 
 
-@dataclass(slots=True, frozen=True)
-class CommitResult:
+class CommitResult(NamedTuple):
     """The outcome of a lease database commit, as reported by the writer.
 
     ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_recreated``: the store was
@@ -57,7 +55,7 @@ class Writer:
     """Forks the process that writes the lease database, sends it batches and receives the results.
 
     Batches are passed one at a time through shared memory, so submitting never blocks. ``fileno()`` is readable when
-    :meth:`results` has data. The process (``pid``) dies with the daemon. Create it before any threads or large
+    :meth:`result` has data. The process (``pid``) dies with the daemon. Create it before any threads or large
     allocations.
     """
 
@@ -99,20 +97,19 @@ class Writer:
         except OSError as error:
             raise WriterExited(str(error)) from None
 
-    def results(self, wait_s: float = 0.0) -> Iterator[CommitResult]:
-        """Yield the available commit results, waiting up to ``wait_s`` for the first. Raises :class:`WriterExited`."""
+    def result(self, wait_s: float = 0.0) -> CommitResult | None:
+        """Return the next commit's result, or None if none comes within ``wait_s``. Raises :class:`WriterExited`."""
         if wait_s > 0:
             select.select([self._socket], [], [], wait_s)
-        while True:
-            try:
-                data = self._socket.recv(_MAX_MESSAGE_BYTES)
-            except BlockingIOError:
-                return
-            except OSError as error:
-                raise WriterExited(str(error)) from None
-            if not data:
-                raise WriterExited("it exited unexpectedly")
-            yield CommitResult(*marshal.loads(data))
+        try:
+            data = self._socket.recv(_MAX_MESSAGE_BYTES)
+        except BlockingIOError:
+            return None
+        except OSError as error:
+            raise WriterExited(str(error)) from None
+        if not data:
+            raise WriterExited("it exited unexpectedly")
+        return CommitResult._make(marshal.loads(data))
 
     def end(self, within_s: float) -> bool:
         """Stop the lease store writer after a final retry. On timeout, kill it and return False."""
