@@ -151,8 +151,5 @@ def key_id_of(data: bytes) -> bytes:
 
 def _tag(key: Key, source: bytes, destination: bytes, head: bytes, inner: bytes) -> bytes:
     # The addresses and the head have fixed lengths, so the concatenation is unambiguous.
-    mac = blake2b(source, digest_size=_TAG_SIZE, key=key.secret, person=b"ddhcp-seal")
-    mac.update(destination)
-    mac.update(head)
-    mac.update(inner)
-    return mac.digest()
+    covered = b"".join([source, destination, head, inner])
+    return blake2b(covered, digest_size=_TAG_SIZE, key=key.secret, person=b"ddhcp-seal").digest()
