@@ -127,3 +127,21 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
     loop._wall_minus_boot -= 3600
     loop._detect_clock_jump(booted_s)
     assert [type(event) for event in node.events] == [e.ClockStoodStill] * is_reported
+
+
+def test_a_loop_that_never_sleeps_runs_a_timer_that_was_set_meanwhile(tmp_path: Path) -> None:
+    log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
+    loop = Loop(
+        cast(Node, FailingNode(failures=-1)), log, MemoryStore(), server_interface="no-such-link",
+        client_interfaces=["no-such-link"], hooks=None, config=unstarted_manager(),
+    )  # fmt: skip
+    always_ready = os.eventfd(1)
+    loop._watch(always_ready, lambda now: None)
+    loop._iterate()
+    loop._links.rescan_soon()
+    give_up_at = boot_time() + 30
+    while "server-link-down" not in (tmp_path / "log").read_text():
+        assert boot_time() < give_up_at
+        loop._iterate()
+    loop.close()
+    os.close(always_ready)

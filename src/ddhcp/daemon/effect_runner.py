@@ -38,11 +38,10 @@ class CoreNode(Protocol):
 class EffectRunner(Outbox):
     """Passes events to one node and executes its effects (I/O actions). Rows accumulate until :meth:`flush`.
 
-    ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
-    without a hook command. ``on_memo`` receives management messages. ``on_rows`` may add to a batch of store rows.
-    ``on_row`` sees each row, even without a store.
-    ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
-    None.
+    ``send`` transmits a datagram, and may be replaced as ``transmit``. ``report`` logs an exception from the node.
+    ``listeners`` see every hook call, even without a hook command. ``on_memo`` receives management messages.
+    ``on_rows`` may add to a batch of store rows. ``on_row`` sees each row, even without a store.
+    ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or None.
     """
 
     def __init__(
@@ -62,7 +61,7 @@ class EffectRunner(Outbox):
         self._log = log
         self._hooks = hooks
         self._counters = counters
-        self._send = send
+        self.transmit = send
         self._report = report
         self._failing_since: float | None = None
         self._logged_at = 0.0
@@ -95,7 +94,7 @@ class EffectRunner(Outbox):
             self._report(error)
 
     def send(self, effect: f.Effect, now: float) -> None:
-        self._send(effect, now)
+        self.transmit(effect, now)
 
     def store(self, effect: f.StoreEffect) -> None:
         super().store(effect)
@@ -104,13 +103,13 @@ class EffectRunner(Outbox):
 
     def tell(self, effect: f.Log) -> None:
         self._log.write(effect.level, effect.event, effect.fields)
-        if self._hooks is not None:
+        if self._hooks is not None and self._hooks.command is not None:
             self._hooks.call_for_event(effect.event, effect.fields)
 
     def call(self, effect: f.RunHook) -> None:
         for listener in self.listeners:
             listener(effect.arguments)
-        if self._hooks is not None:
+        if self._hooks is not None and self._hooks.command is not None:
             self._hooks.call(effect.arguments)
 
     def heard(self, effect: f.HeardMemo, now: float) -> None:

@@ -66,6 +66,7 @@ CLOCK_SET_WITHIN_S = 600.0  # routers without an RTC set their clock within this
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
 HOOKS_TIMEOUT_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
 EXCEPTION_BACKOFF_S = 1.0  # back-off after a timer handler raised
+BUSY_ARM_EVERY_S = 0.005  # a loop that never sleeps may run a new timer this late, except those of the node
 REBUILD_RETRY_S = 5.0  # after the store could not be read
 
 _COUNTERS = tuple(
@@ -142,6 +143,7 @@ class Loop:
             lacks_policy=lambda interface: lacks_policy(config.effective, interface),
             is_ipv6_only=lambda name, has_ipv4: is_ipv6_only(config.effective.settings, name, has_ipv4),
         )  # fmt: skip
+        self._effect_runner.transmit = self._links.send  # saves a call for each datagram
         self._reloads = ReloadRunner(
             reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._apply_change
         )
@@ -185,7 +187,7 @@ class Loop:
         self._names: NameService | None = None
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
-        self._backoff_until = self._rebuild_at = 0.0
+        self._backoff_until = self._rebuild_at = self._arm_at = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
         self.stop_reason = ""
@@ -394,10 +396,9 @@ class Loop:
         self._links.rescan(now)
 
     def _iterate(self) -> None:
-        self._guard.run(self._arm, boot_time())
         watched = self._selector.get_map()
         has_backlog = self._links.has_backlog
-        ready = self._selector.select(0 if has_backlog else None)
+        ready = self._wait(has_backlog)
         if self._request_queue is not None:
             self._request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
@@ -416,6 +417,18 @@ class Loop:
         if self._hooks is not None:
             self._guard.run(self._start_hooks, boot_time())
         self._service.alive(boot_time())
+
+    def _wait(self, has_backlog: bool) -> list[tuple[selectors.SelectorKey, int]]:
+        """Return the ready descriptors, sleeping if there is nothing to do.
+
+        To ask every component for its deadline costs as much as a packet, so a busy loop does that less often.
+        """
+        now = boot_time()
+        if now < self._arm_at and ((ready := self._selector.select(0)) or has_backlog):
+            return ready
+        self._arm_at = now + BUSY_ARM_EVERY_S
+        self._guard.run(self._arm, now)
+        return self._selector.select(0 if has_backlog else None)
 
     def _detect_clock_jump(self, now: float) -> None:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
