@@ -92,6 +92,7 @@ class SlotPlan:
         self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
         self._firsts: list[int] = []
+        self._recent: Run | None = None  # the last one that run_at() found
         wanted = self._dynamic_runs(policy)
         self._place(wanted)
         if outside := self._reserved_runs(policy):
@@ -115,8 +116,11 @@ class SlotPlan:
 
     def run_at(self, slot: Address) -> Run | None:
         """Return the run that contains a slot."""
-        at = bisect_right(self._firsts, slot) - 1
-        return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
+        run = self._recent
+        if run is None or not run.first <= slot <= run.last:
+            at = bisect_right(self._firsts, slot) - 1
+            run = self._recent = self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
+        return run
 
     def pool_at(self, slot: Address) -> int:
         """Return the pool of a slot; 0, which serves no client dynamically, if it is in none."""
@@ -199,7 +203,7 @@ class SlotPlan:
                 at = bisect_right(firsts, first)
                 firsts.insert(at, first)
                 runs.insert(at, run.part(first, last))
-        self._runs, self._firsts = runs, firsts
+        self._runs, self._firsts, self._recent = runs, firsts, None
 
 
 def _linear_runs(first: int, last: int, length: int, pool: int, rank: int) -> list[Run]:

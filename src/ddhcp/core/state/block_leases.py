@@ -23,12 +23,13 @@ class BlockLeases:
 
     __slots__ = (
         "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_open",
-        "is_own", "leased", "offered", "subnet", "taken",
+        "is_own", "last", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, first: Address, size: int, founder: NodeIdentity) -> None:
         self.index = index
         self.first = first
+        self.last = first + size - 1
         self.bindings: list[Lease | None] = [None] * size
         self.generations = [0] * size
         self.allocators = [founder] * size

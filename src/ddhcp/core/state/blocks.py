@@ -130,8 +130,8 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_X, _E.WE_TAKE_OVER): _O,
 }
 
-_OWNED = (BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
-_LAPSING = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
+_OWNED: Final = (BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
+_LAPSING: Final = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
 
 
 @dataclass(slots=True, eq=False)
@@ -272,6 +272,7 @@ class BlockTable:
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.known: dict[BlockIndex, Block] = {}
+        self._recent: Block | None = None  # the last one that get() found
         self.free = FreeBlocks(pool)
         self.ours: dict[BlockIndex, Block] = {}
         self.claiming: dict[BlockIndex, Block] = {}
@@ -295,7 +296,10 @@ class BlockTable:
 
     def get(self, index: BlockIndex) -> Block | None:
         """Return the entry of address block ``index``, or None if it is FREE."""
-        return self.known.get(index)
+        block = self._recent
+        if block is None or block.index != index:
+            block = self._recent = self.known.get(index)
+        return block
 
     def state(self, index: BlockIndex) -> BlockState:
         """Return the state of address block ``index``."""
@@ -432,7 +436,7 @@ class BlockTable:
             self.counts[block.state] -= 1
 
     def _enter(self, block: Block, state: BlockState) -> None:
-        block.state = state
+        block.state, self._recent = state, None
         if state is BlockState.FREE:
             self.known.pop(block.index, None)
             self.free.add(block.index)

@@ -30,6 +30,7 @@ class FreeAddresses:
         self._pool = plan.pool
         self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self._blocks: dict[BlockIndex, BlockLeases] = {}
+        self._recent: BlockLeases | None = None  # the last one found; a request looks at its address dozens of times
         self._blocked: set[Address] = set()
         self._tainted: set[Address] = set()
         self.changed_scopes: dict[ScopeNumber, None] = {}
@@ -37,8 +38,21 @@ class FreeAddresses:
     def _subnet_of(self, block: BlockLeases, address: Address) -> SubnetLeases:
         return block.subnet if block.subnet is not None else self._subnets[self.plan.scope_at(address) or HOME_SCOPE]
 
+    def _find_block(self, address: Address) -> BlockLeases | None:
+        block = self._recent
+        if block is None or not block.first <= address <= block.last:
+            block = self._recent = self._blocks.get(self._pool.index_of(address))
+        return block
+
     def _block_at(self, address: Address) -> BlockLeases:
-        return self._blocks[self._pool.index_of(address)]
+        block = self._find_block(address)
+        if block is None:
+            raise KeyError(address)
+        return block
+
+    def _remove_block(self, index: BlockIndex) -> None:
+        del self._blocks[index]
+        self._recent = None
 
     def _subnet_at(self, address: Address) -> SubnetLeases:
         return self._subnet_of(self._block_at(address), address)
@@ -64,7 +78,7 @@ class FreeAddresses:
 
     def _reindex_free(self, address: Address) -> None:
         """Bring the index of free addresses up to date for one address."""
-        block = self._blocks.get(self._pool.index_of(address))
+        block = self._find_block(address)
         if block is None:
             return
         self._unindex_free(block, address)
@@ -101,8 +115,12 @@ class FreeAddresses:
         block = self._blocks[index]
         if is_open != block.is_open:
             block.is_open = is_open
+            change = 1 if is_open else -1
+            if block.subnet is not None and block.free:
+                block.subnet.count_free(index, change * len(block.free))
+                return
             for address in block.free:
-                self._subnet_of(block, address).count_free(block.index, 1 if is_open else -1)
+                self._subnet_of(block, address).count_free(index, change)
 
     def reserve(self, address: Address) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
@@ -163,7 +181,7 @@ class FreeAddresses:
 
     def is_free(self, address: Address) -> bool:
         """Return whether this node may give an address to any client now."""
-        block = self._blocks.get(self._pool.index_of(address))
+        block = self._find_block(address)
         return block is not None and block.is_open and address in block.free
 
     @property

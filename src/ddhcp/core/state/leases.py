@@ -124,7 +124,7 @@ class LeaseTable(FreeAddresses):
         self._unindex_block(block)
         self._tainted.difference_update(block.addresses())
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
-        del self._blocks[index]
+        self._remove_block(index)
         return block.recorded()
 
     def set_own(self, index: BlockIndex, is_own: bool) -> None:
@@ -197,7 +197,7 @@ class LeaseTable(FreeAddresses):
 
     def at(self, address: Address) -> Lease | None:
         """Return the latest binding of an address, of any state."""
-        block = self._blocks.get(self._pool.index_of(address))
+        block = self._find_block(address)
         return None if block is None else block.bindings[address - block.first]
 
     def binding(self, address: Address) -> Lease | None:
@@ -269,7 +269,7 @@ class LeaseTable(FreeAddresses):
 
     def is_unbound(self, address: Address) -> bool:
         """Return whether ``address`` is free at this node or reserved and unused, even in a block that is not open."""
-        block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None
+        block = self._find_block(address) if address in self._pool else None
         if block is None:
             return False
         lease = self.at(address)
@@ -286,7 +286,7 @@ class LeaseTable(FreeAddresses):
         reservation = self.plan.reservation(address)
         if reservation is None:
             return self.is_free(address)
-        block = self._blocks.get(self._pool.index_of(address))
+        block = self._find_block(address)
         lease = self.at(address)
         return (
             block is not None

@@ -125,6 +125,7 @@ class ReplicaSets:
         self._leases = leases
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
+        self._recent: ReplicaSet | None = None  # the last one that get() found
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
         self._dropped: dict[tuple[BlockIndex, int], None] = {}  # by block and epoch
         self.to_send: dict[BlockIndex, None] = {}
@@ -133,11 +134,15 @@ class ReplicaSets:
 
     def get(self, index: BlockIndex) -> ReplicaSet | None:
         """Return the replica set of address block ``index``, None if this node does not store the block."""
-        return self._sets.get(index)
+        found = self._recent
+        if found is None or found.index != index:
+            found = self._recent = self._sets.get(index)
+        return found
 
     def at(self, address: Address) -> ReplicaSet:
         """Return the replica set of an address in a stored block."""
-        return self._sets[self._context.pool.index_of(address)]
+        index = self._context.pool.index_of(address)
+        return self.get(index) or self._sets[index]
 
     def all(self) -> Collection[ReplicaSet]:
         """Return all replica sets."""
@@ -188,7 +193,7 @@ class ReplicaSets:
 
     def open(self, stored: StoredReplicaSet) -> ReplicaSet:
         """Begin to keep an address block's replica set and leases in memory."""
-        replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
+        replicas = self._recent = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
         replicas.newcomers = [x.node for x in stored.members if x.node != SELF and x.state == JOINING]
         replicas.unmerged = list(stored.unmerged)
@@ -229,7 +234,7 @@ class ReplicaSets:
 
     def drop(self, index: BlockIndex) -> None:
         """Remove an address block and its lease records from memory and from the store."""
-        replicas = self._sets.pop(index)
+        replicas, self._recent = self._sets.pop(index), None
         if len(self._dropped) >= MAX_DROPPED:
             del self._dropped[next(iter(self._dropped))]
         self._dropped[index, replicas.epoch] = None
