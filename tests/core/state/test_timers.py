@@ -21,6 +21,7 @@ def test_rescheduled_and_cancelled_timers_do_not_fire(steps: list[tuple[str, int
     for step, key, at in steps:
         if step == "set":
             timers.set(key, at)
+            expected.pop(key, None)
             expected[key] = at
         elif step == "cancel":
             timers.cancel(key)
@@ -28,7 +29,9 @@ def test_rescheduled_and_cancelled_timers_do_not_fire(steps: list[tuple[str, int
         else:
             first, popped = min(expected.values(), default=math.inf), timers.pop(at)
             assert (popped is None) == (first > at)
-            assert popped is None or expected.pop(popped) == first
+            if popped is not None:  # of equal deadlines, the one that was set first
+                assert popped == min(expected, key=expected.__getitem__)
+                del expected[popped]
         assert timers.next_at() == min(expected.values(), default=math.inf)
         assert (len(timers), {key for key in range(6) if key in timers}) == (len(expected), set(expected))
 

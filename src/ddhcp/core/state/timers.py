@@ -4,64 +4,102 @@ from __future__ import annotations
 
 import heapq
 import math
+from collections import deque
 from collections.abc import Callable, Hashable
 from typing import Final, Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
 
-_MAX_OBSOLETE: Final = 64  # obsolete heap entries tolerated beyond one per key
+_MAX_OBSOLETE: Final = 64  # obsolete timers tolerated beyond one per key
+
+
+class _Timer(Generic[K]):
+    __slots__ = ("at", "is_obsolete", "key", "number")
+
+    def __init__(self, key: K, at: float, number: int) -> None:
+        self.key = key
+        self.at = at
+        self.number = number  # of equal deadlines, the one that was set first fires first
+        self.is_obsolete = False
 
 
 class Timers(Generic[K]):
     """Holds one deadline per timer key, and yields the keys as they become due."""
 
     def __init__(self) -> None:
-        # Entries are (deadline, serial number, key). Obsolete ones stay in the heap until they surface or it is
-        # compacted.
-        self._entries: dict[K, tuple[float, int, K]] = {}
-        self._queue: list[tuple[float, int, K]] = []
+        self._timers: dict[K, _Timer[K]] = {}
+        # Most timers of a kind run equally long, and so are set in order. Only the others need the heap, which costs
+        # ten times as much. Obsolete ones stay in both until they surface or are compacted.
+        self._in_order: deque[_Timer[K]] = deque()
+        self._last_at = -math.inf
+        self._heap: list[tuple[float, int, _Timer[K]]] = []
+        self._earliest: _Timer[K] | None = None  # unknown if None or obsolete
         self._number = 0
 
     def __len__(self) -> int:
-        return len(self._entries)
+        return len(self._timers)
 
     def __contains__(self, key: K) -> bool:
-        return key in self._entries
+        return key in self._timers
 
     def at(self, key: K, default: float = math.inf) -> float:
         """Return the deadline of the timer ``key``, or ``default`` if it has none."""
-        entry = self._entries.get(key)
-        return default if entry is None else entry[0]
+        timer = self._timers.get(key)
+        return default if timer is None else timer.at
 
     def set(self, key: K, at: float) -> None:
         """Set or replace the deadline of the timer ``key``."""
+        self.cancel(key)
         self._number += 1
-        entry = self._entries[key] = (at, self._number, key)
-        heapq.heappush(self._queue, entry)
-        if len(self._queue) > 2 * len(self._entries) + _MAX_OBSOLETE:
-            self._queue = list(self._entries.values())
-            heapq.heapify(self._queue)
+        timer = self._timers[key] = _Timer(key, at, self._number)
+        if self._earliest is not None and at < self._earliest.at:
+            self._earliest = None
+        if at >= self._last_at or not self._in_order:
+            self._in_order.append(timer)
+            self._last_at = at
+        else:
+            heapq.heappush(self._heap, (at, timer.number, timer))
+        if len(self._in_order) + len(self._heap) > 2 * len(self._timers) + _MAX_OBSOLETE:
+            self._in_order = deque([each for each in self._in_order if not each.is_obsolete])
+            self._heap = [entry for entry in self._heap if not entry[2].is_obsolete]
+            heapq.heapify(self._heap)
 
     def cancel(self, key: K) -> None:
         """Cancel the timer ``key``, if it is set."""
-        self._entries.pop(key, None)
+        timer = self._timers.get(key)
+        if timer is not None:
+            timer.is_obsolete = True
+            del self._timers[key]
 
     def next_at(self) -> float:
         """Return the earliest timer deadline, infinity if there is none."""
-        while self._queue:
-            entry = self._queue[0]
-            if self._entries.get(entry[2]) == entry:  # not "is": mypyc does not preserve tuple identity
-                return entry[0]
-            heapq.heappop(self._queue)
-        return math.inf
+        timer = self._first()
+        return math.inf if timer is None else timer.at
 
     def pop(self, now: float) -> K | None:
         """Remove and return the key of a timer that is due, or None."""
-        if self.next_at() > now:
+        timer = self._first()
+        if timer is None or timer.at > now:
             return None
-        key = heapq.heappop(self._queue)[2]
-        del self._entries[key]
-        return key
+        timer.is_obsolete = True
+        del self._timers[timer.key]
+        return timer.key
+
+    def _first(self) -> _Timer[K] | None:
+        if not self._timers:
+            return None
+        if self._earliest is not None and not self._earliest.is_obsolete:
+            return self._earliest
+        in_order, heap = self._in_order, self._heap
+        while in_order and in_order[0].is_obsolete:
+            in_order.popleft()
+        while heap and heap[0][2].is_obsolete:
+            heapq.heappop(heap)
+        first = in_order[0] if in_order else heap[0][2]
+        if heap and (heap[0][0] < first.at or (heap[0][0] == first.at and heap[0][1] < first.number)):
+            first = heap[0][2]
+        self._earliest = first
+        return first
 
 
 class Timed:
