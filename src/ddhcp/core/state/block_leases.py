@@ -17,13 +17,14 @@ class BlockLeases:
     ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
     nodes, with their allocators. ``subnet``: None if the block spans several scopes.
 
+    ``known_to``: a set that was found to contain all of ``free``, so that a search for others skips the block.
     ``is_own``: this node announces the block. ``is_open``: its free addresses are counted and offered; this
     follows the block's state in ``authority/``.
     """
 
     __slots__ = (
         "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_open",
-        "is_own", "last", "leased", "offered", "subnet", "taken",
+        "is_own", "known_to", "last", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, first: Address, size: int, founder: NodeIdentity) -> None:
@@ -35,6 +36,7 @@ class BlockLeases:
         self.allocators = [founder] * size
         self.free: dict[Address, None] = {}
         self.free_elsewhere: dict[Address, NodeIdentity] = {}
+        self.known_to: set[Address] | None = None
         self.subnet: SubnetLeases | None = None
         self.is_own = self.is_open = False
         self.offered = self.leased = self.taken = 0

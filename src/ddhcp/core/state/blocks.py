@@ -9,6 +9,7 @@ import random
 from collections import Counter, OrderedDict
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..errors import require

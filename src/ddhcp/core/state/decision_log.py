@@ -63,7 +63,9 @@ class Decisions:
         if kept is None:
             latest[chaddr] = [(at, message, outcome, reason, address, 1)]
             if len(latest) > MAX_CLIENTS:
-                self._names.pop(latest.popitem(last=False)[0], None)
+                evicted = latest.popitem(False)[0]
+                if evicted in self._names:
+                    del self._names[evicted]
             return
         latest.move_to_end(chaddr)
         _, its_message, its_outcome, its_reason, its_address, times = kept[-1]

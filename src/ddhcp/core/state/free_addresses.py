@@ -94,7 +94,7 @@ class FreeAddresses:
             block.free_elsewhere[address] = allocator
             subnet.count_free_at(allocator, 1)
             return
-        block.free[address] = None
+        block.free[address] = block.known_to = None
         if block.is_open:
             subnet.count_free(block.index, 1)
 
@@ -230,18 +230,29 @@ class FreeAddresses:
         return None
 
     def some_free(self, scope: ScopeNumber, count: int, known: set[Address]) -> list[Address]:
-        """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
+        """Return up to ``count`` free addresses that are not ``known``, in the order of use.
+
+        Remove addresses from ``known`` only with :meth:`make_unknown`.
+        """
         found: list[Address] = []
         for index in self._subnets[scope].with_free:
-            free = self.free_in_block(index, scope)
-            if known.issuperset(free):  # as are most blocks in a burst
+            block = self._blocks[index]
+            if block.known_to is known:  # as are most blocks in a burst
                 continue
-            for address in free:
-                if len(found) >= count:
-                    return found
-                if address not in known:
-                    found.append(address)
-        return found
+            unknown = [address for address in self.free_in_block(index, scope) if address not in known]
+            if not unknown:
+                block.known_to = known
+            found += unknown
+            if len(found) >= count:
+                break
+        return found[:count]
+
+    def make_unknown(self, address: Address, known: set[Address]) -> None:
+        """Remove an address from a set that :meth:`some_free` is given."""
+        known.discard(address)
+        block = self._find_block(address)
+        if block is not None:
+            block.known_to = None
 
     def allocator(self, address: Address) -> NodeIdentity:
         """Return the node that may allocate an address of a stored block while it is free."""

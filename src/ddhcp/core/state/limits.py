@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import TypeVar
+from typing import Final, TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
 
-MAX_BUCKETS = 8192  # keys per limiter; an evicted key starts with a full bucket
+MAX_BUCKETS: Final = 8192  # keys per limiter; an evicted key starts with a full bucket
 
 
 def remember(table: OrderedDict[K, V], key: K, value: V, limit: int) -> None:
     """Insert an entry into an LRU table, evicting the oldest beyond ``limit``."""
+    size = len(table)
     table[key] = value
-    table.move_to_end(key)
+    if len(table) == size:
+        table.move_to_end(key)
     if len(table) > limit:
-        table.popitem(last=False)
+        table.popitem(False)  # by position: compiled code passes keywords slowly
 
 
 class RateLimiter:

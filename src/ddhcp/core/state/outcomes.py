@@ -90,11 +90,11 @@ class Outcomes:
         if self.contests:
             self._settle(chaddr, outcome, address)
         if outcome == "granted":
-            found = self.attempts.pop(chaddr, None)
+            found = self._end(chaddr)
             if message == "DISCOVER" or (found is not None and found.offered):
                 self.served_at.append(now)
         elif reason == "other-server-chosen":
-            self.attempts.pop(chaddr, None)
+            self._end(chaddr)
             self.served_at.append(now)
         elif message not in ("DISCOVER", "REQUEST"):
             return
@@ -106,7 +106,13 @@ class Outcomes:
             requested = address if message == "REQUEST" else NO_ADDRESS
             self._of(chaddr, now).on_silence(reason, requested, now, is_pending=outcome in _PENDING)
         else:
-            self.attempts.pop(chaddr, None)
+            self._end(chaddr)
+
+    def _end(self, chaddr: bytes) -> Attempts | None:
+        found = self.attempts.get(chaddr)
+        if found is not None:
+            del self.attempts[chaddr]  # OrderedDict.pop takes twice as long, also for a missing key
+        return found
 
     def _of(self, chaddr: bytes, now: float) -> Attempts:
         found = self.attempts.get(chaddr)

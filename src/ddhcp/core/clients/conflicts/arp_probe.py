@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Final
 
 from ....primitives.identifiers import Address, ScopeNumber
@@ -29,12 +29,23 @@ ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 Callback = Callable[[float], None]  # called with the instant at which the probe ends
 
 
+class ProbeListener:
+    """Takes the results of the probes for which no client waits."""
+
+    __slots__ = ()
+
+    def on_probed(self, address: Address, responder: bytes, now: float) -> None:
+        """Handle the end of a probe. ``responder``: the MAC address that answered, or ``NOBODY``."""
+        raise NotImplementedError
+
+
 class _Probe:
-    __slots__ = ("then", "unsent")
+    __slots__ = ("listener", "then", "unsent")
 
     def __init__(self, unsent: int) -> None:
         self.unsent = unsent  # on how many links it is still queued; the timeout runs from the last
-        self.then: dict[bytes, Callback] = {}  # by client identity, b"" if none waits
+        self.listener: ProbeListener | None = None
+        self.then: dict[bytes, Callback] | None = None  # by the identity of each client that waits
 
 
 class ArpProbes(Component):
@@ -47,7 +58,7 @@ class ArpProbes(Component):
         self._in_progress: dict[Address, _Probe] = {}
         self._timeouts: Timers[Address] = Timers()
         self._results: OrderedDict[Address, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
-        self.links: Mapping[ScopeNumber, tuple[str, ...]] = {}
+        self.links: dict[ScopeNumber, tuple[str, ...]] = {}
         self.configure()
 
     def configure(self) -> None:
@@ -93,7 +104,7 @@ class ArpProbes(Component):
     def is_awaited(self, address: Address) -> bool:
         """Return whether a client waits for the conflict probe of ``address``."""
         pending = self._in_progress.get(address)
-        return pending is not None and any(pending.then)
+        return pending is not None and pending.then is not None
 
     def probe(self, address: Address, scope: ScopeNumber, now: float, then: Callback, client: bytes) -> None:
         """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts.
@@ -104,11 +115,15 @@ class ArpProbes(Component):
         if pending is None and self.sender.wait_s(now) > MAX_WAIT_S:
             self._context.count("dhcp.drop.probe-rate")
             return
-        (pending or self._start(address, scope, now, is_idle=False)).then[client] = then
+        pending = pending or self._start(address, scope, now, is_idle=False)
+        pending.then = pending.then or {}
+        pending.then[client] = then
 
-    def probe_ahead(self, address: Address, scope: ScopeNumber, now: float, then: Callback, *, is_idle: bool) -> None:
-        """Probe an address for which no client waits, then call ``then``. ``is_idle``: no client caused this."""
-        (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).then[b""] = then
+    def probe_ahead(
+        self, address: Address, scope: ScopeNumber, now: float, listener: ProbeListener, *, is_idle: bool
+    ) -> None:
+        """Probe an address for which no client waits. ``is_idle``: no client caused this."""
+        (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).listener = listener
 
     def recheck(self, address: Address, scope: ScopeNumber, now: float) -> None:
         """Ask for an address without waiting, so that any answer is a late one."""
@@ -121,7 +136,7 @@ class ArpProbes(Component):
 
     def _start(self, address: Address, scope: ScopeNumber, now: float, *, is_idle: bool) -> _Probe:
         pending = self._in_progress[address] = _Probe(self._enqueue(address, scope, is_idle=is_idle))
-        self._results.pop(address, None)
+        self.forget(address)
         self._send(now)
         return pending
 
@@ -147,7 +162,8 @@ class ArpProbes(Component):
 
     def forget(self, address: Address) -> None:
         """Discard the cached conflict probe result of an address that is about to be used."""
-        self._results.pop(address, None)
+        if address in self._results:
+            del self._results[address]
 
     def probed(self, event: AddressProbed, now: float) -> bool:
         """Handle the result of a conflict probe. Returns whether it is a late answer, for which nobody waits."""
@@ -157,6 +173,7 @@ class ArpProbes(Component):
             if is_void:
                 return False
         if event.address in self._in_progress:
+            self._timeouts.cancel(event.address)
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
             return False
         if event.in_use and event.address in self._results:
@@ -164,11 +181,14 @@ class ArpProbes(Component):
         return event.in_use
 
     def _finish(self, address: Address, responder: bytes, now: float) -> None:
-        pending = self._in_progress.pop(address)
-        self._timeouts.cancel(address)
+        pending = self._in_progress[address]
+        del self._in_progress[address]
         self.note(address, responder, now)
-        for then in list(pending.then.values()):
-            then(now)
+        if pending.listener is not None:
+            pending.listener.on_probed(address, responder, now)
+        if pending.then is not None:
+            for then in pending.then.values():
+                then(now)
 
     def deadline(self) -> float:
         """Return when the next probe is sent or times out, or a proxy ARP test does; infinity if never."""

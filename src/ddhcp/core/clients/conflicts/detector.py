@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.termination import Termination
 from ...events import AddressProbed
@@ -41,7 +39,7 @@ class ConflictDetector(Component):
         self._probes.configure()
         self._probed.configure()
 
-    def set_links(self, links: Mapping[ScopeNumber, tuple[str, ...]]) -> None:
+    def set_links(self, links: dict[ScopeNumber, tuple[str, ...]]) -> None:
         """Set the client links on which each scope is probed by ARP."""
         self._probes.links = links
 

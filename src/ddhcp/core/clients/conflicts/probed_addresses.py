@@ -8,7 +8,6 @@ from __future__ import annotations
 import math
 import zlib
 from collections import OrderedDict
-from functools import partial
 from typing import Final
 
 from ....primitives.identifiers import Address, ScopeNumber
@@ -17,7 +16,7 @@ from ...policy import Probe
 from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
 from ...state.timers import Timers
-from .arp_probe import FRESH_S, NOBODY, ArpProbes
+from .arp_probe import FRESH_S, NOBODY, ArpProbes, ProbeListener
 from .probe_sender import ANSWER_WINDOW_S, BATCH
 
 MIN_STOCK: Final = 8  # probed addresses per scope, unless more spares are configured
@@ -27,12 +26,14 @@ CREDIT_S: Final = 1.0  # how long after the last new client its probes may be sp
 _crc32: Final = zlib.crc32
 
 
-class _Stock:
+class _Stock(ProbeListener):
     """The pre-probed addresses of one scope."""
 
-    __slots__ = ("answered", "burst", "credit", "credit_until", "known", "ready")
+    __slots__ = ("answered", "burst", "credit", "credit_until", "known", "owner", "ready", "scope")
 
-    def __init__(self) -> None:
+    def __init__(self, owner: ProbedAddresses, scope: ScopeNumber) -> None:
+        self.owner = owner
+        self.scope = scope
         self.ready: OrderedDict[Address, float] = OrderedDict()  # with the instant of their probe, oldest first
         self.answered: set[Address] = set()  # free, but probed again before any offer
         self.known: set[Address] = set()  # ready, answered or being probed
@@ -42,6 +43,9 @@ class _Stock:
 
     def __len__(self) -> int:
         return len(self.known) - len(self.answered)
+
+    def on_probed(self, address: Address, responder: bytes, now: float) -> None:
+        self.owner.on_probed(self, address, responder, now)
 
 
 class ProbedAddresses(Component):
@@ -71,7 +75,7 @@ class ProbedAddresses(Component):
     def _stock(self, scope: ScopeNumber) -> _Stock:
         stock = self._stocks.get(scope)
         if stock is None:
-            stock = self._stocks[scope] = _Stock()
+            stock = self._stocks[scope] = _Stock(self, scope)
         return stock
 
     def take(self, client: bytes, scope: ScopeNumber, now: float) -> Address | None:
@@ -88,8 +92,9 @@ class ProbedAddresses(Component):
         ready = stock.ready
         while ready:
             address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= MIN_STOCK else next(iter(ready))
-            probed_at = ready.pop(address)
-            stock.known.discard(address)
+            probed_at = ready[address]
+            del ready[address]
+            self._leases.make_unknown(address, stock.known)
             former = self._leases.at(address)  # a lease since the probe voids its result
             if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
                 if now - probed_at > FRESH_S and self._arp_probes.sender.room(now):
@@ -123,7 +128,7 @@ class ProbedAddresses(Component):
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
         count = min(BATCH, stock.credit, wanted - len(stock))
-        if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the stock
+        if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
             return
         probes = self._arp_probes
         if not probes.can_probe_scope(scope) and not probes.can_ping_scope(scope):
@@ -138,8 +143,7 @@ class ProbedAddresses(Component):
         addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
-            then = partial(self._on_probed, stock, scope, address)
-            self._arp_probes.probe_ahead(address, scope, now, then, is_idle=is_idle)
+            self._arp_probes.probe_ahead(address, scope, now, stock, is_idle=is_idle)
         return len(addresses)
 
     def _top_up(self, now: float) -> None:
@@ -150,12 +154,13 @@ class ProbedAddresses(Component):
         if is_short and self._probe_some(stock, scope, 1, now, is_idle=True):
             self.fill(scope, now)
 
-    def _on_probed(self, stock: _Stock, scope: ScopeNumber, address: Address, now: float) -> None:
+    def on_probed(self, stock: _Stock, address: Address, responder_mac: bytes, now: float) -> None:
+        """Add an address to the stock that had it probed, unless it is in use."""
+        scope = stock.scope
         if stock is not self._stocks.get(scope):
             return  # configured anew meanwhile
-        responder_mac = self._arp_probes.responder(address, now)
         if not self._leases.is_free(address):
-            stock.known.discard(address)
+            self._leases.make_unknown(address, stock.known)
             self.fill(scope, now)
         elif responder_mac:
             self.found_in_use(address, scope, responder_mac, now)
@@ -171,7 +176,7 @@ class ProbedAddresses(Component):
         former = self._leases.at(address)
         has_just_ended = former is not None and now - former.expires_at <= ANSWER_WINDOW_S
         if self._arp_probes.links.get(scope) and not has_just_ended:
-            stock.known.discard(address)
+            self._leases.make_unknown(address, stock.known)
             self._termination.quarantine_conflict(address, responder_mac, now)
         else:
             # An echo reply does not identify its sender, so a quarantine would also refuse the address to the device
@@ -189,7 +194,8 @@ class ProbedAddresses(Component):
 
     def _expire(self, scope: ScopeNumber, now: float) -> None:
         stock = self._stock(scope)
-        stock.known -= stock.answered
+        for address in stock.answered:
+            self._leases.make_unknown(address, stock.known)
         stock.answered.clear()
         while stock.ready:
             address, probed_at = next(iter(stock.ready.items()))
@@ -197,7 +203,7 @@ class ProbedAddresses(Component):
                 self._expire_by(scope, probed_at + REPROBE_S)
                 break
             del stock.ready[address]
-            stock.known.discard(address)
+            self._leases.make_unknown(address, stock.known)
         self.fill(scope, now)
 
     def _next_top_up_at(self) -> float:
