@@ -21,6 +21,7 @@ FIRST_SLOT: Final = (
     _MULTICAST << 24
 )  # the numbers from here on stand for IPv6 addresses and prefixes (``ipv6/slots.py``)
 _OCTETS: Final = tuple(map(str, range(256)))  # precomputed, since every lease logs an address
+_DOTTED: Final = tuple(f"{octet}." for octet in _OCTETS)
 
 
 class PoolError(ValueError):
@@ -29,9 +30,8 @@ class PoolError(ValueError):
 
 def dotted(address: int) -> str:
     """Return the address as a dotted quad, e.g. ``dotted(0x0A000001) == "10.0.0.1"``."""
-    octets = _OCTETS
-    high = f"{octets[address >> 24 & 255]}.{octets[address >> 16 & 255]}"
-    return f"{high}.{octets[address >> 8 & 255]}.{octets[address & 255]}"
+    first, second, third = _DOTTED[address >> 24 & 255], _DOTTED[address >> 16 & 255], _DOTTED[address >> 8 & 255]
+    return f"{first}{second}{third}{_OCTETS[address & 255]}"
 
 
 def is_host_address(address: int) -> bool:

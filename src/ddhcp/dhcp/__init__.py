@@ -14,7 +14,7 @@ from ._formatting import format_message, format_option, message_type_name, optio
 from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._host_labels import FORBIDDEN_NAMES, host_label
-from ._message import DecodeError, Message, is_unicast, pack_option
+from ._message import DecodeError, Message, is_unicast, pack_option, read_u32
 from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
@@ -63,6 +63,7 @@ __all__ = [
     "parse_request",
     "parse_udp_frame",
     "printable",
+    "read_u32",
     "route_gateways",
     "routes_through",
     "suboptions",

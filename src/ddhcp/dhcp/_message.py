@@ -19,7 +19,6 @@ from ._suboptions import suboptions
 _SIZES: Final = c.FIXED_SIZES
 _FIXED: Final = struct.Struct("!4BIHH4I16s64s128s4s")
 HEADER_SIZE: Final = _FIXED.size  # 240: the BOOTP header and the magic cookie
-_read_fixed: Final = _FIXED.unpack_from  # bound once: attribute lookup is slow in compiled code
 _COOKIE: Final = c.MAGIC_COOKIE
 _MAX_HOSTNAME: Final = 255  # the longest domain name (RFC 1035 2.3.4)
 _MAX_INSTANCE: Final = 255  # bytes in one instance of an option
@@ -44,6 +43,11 @@ class DecodeError(ValueError):
 def is_unicast(address: int) -> bool:
     """Return whether an IPv4 address is unicast: not 0/8, loopback, multicast, reserved or broadcast."""
     return 0x01000000 <= address < 0xE0000000 and address >> 24 != 127
+
+
+def read_u32(data: bytes, at: int) -> int:
+    """Return the 32-bit number at offset ``at``. Compiled, this is much faster than ``int.from_bytes``."""
+    return data[at] << 24 | data[at + 1] << 16 | data[at + 2] << 8 | data[at + 3]
 
 
 @dataclass(slots=True, init=False)
@@ -114,15 +118,15 @@ class Message:
         """
         if len(data) < HEADER_SIZE:
             raise DecodeError("too-short")
-        (
-            op, htype, hlen, hops, xid, secs, flags, ciaddr, yiaddr, siaddr, giaddr, chaddr, sname, file, cookie,
-        ) = _read_fixed(data)  # fmt: skip
-        if cookie != _COOKIE:
+        if data[236:240] != _COOKIE:
             raise DecodeError("bad-cookie")
         options: dict[int, bytes] = {}
+        # The offsets are those of _FIXED. Compiled, this takes a third of the time of unpacking it.
         message = Message(
-            op, htype, hlen, hops, xid, secs, flags, ciaddr, yiaddr, siaddr, giaddr, chaddr, sname, file, options
-        )
+            data[0], data[1], data[2], data[3], read_u32(data, 4), data[8] << 8 | data[9], data[10] << 8 | data[11],
+            Address(read_u32(data, 12)), Address(read_u32(data, 16)), read_u32(data, 20), Address(read_u32(data, 24)),
+            data[28:44], data[44:108], data[108:236], options,
+        )  # fmt: skip
         _read_area(data, HEADER_SIZE, options)
         if c.OPT_OVERLOAD in options:
             message._read_overloaded()
@@ -180,13 +184,9 @@ class Message:
         value = self.options.get(code)
         return value if value is not None and len(value) == _SIZES[code] else None
 
-    def _number(self, code: int) -> int | None:
+    def _u32(self, code: int) -> int | None:
         value = self.options.get(code)
-        if value is None or len(value) != _SIZES[code]:
-            return None
-        if len(value) == 4:  # faster than int.from_bytes
-            return value[0] << 24 | value[1] << 16 | value[2] << 8 | value[3]
-        return int.from_bytes(value, "big")
+        return None if value is None or len(value) != 4 else read_u32(value, 0)
 
     def has(self, code: int) -> bool:
         """Return whether the option is present. A fixed-size option of the wrong length counts as absent."""
@@ -202,33 +202,34 @@ class Message:
     @property
     def requested_address(self) -> Address | None:
         """Option 50 (RFC 2132 9.1); 0.0.0.0 names no address and counts as absent."""
-        number = self._number(c.OPT_REQUESTED_ADDRESS)
+        number = self._u32(c.OPT_REQUESTED_ADDRESS)
         return Address(number) if number else None
 
     @property
     def server_identifier(self) -> int | None:
         """Option 54 (RFC 2132 9.7); 0.0.0.0 names no server and counts as absent."""
-        return self._number(c.OPT_SERVER_ID) or None
+        return self._u32(c.OPT_SERVER_ID) or None
 
     @property
     def lease_time_s(self) -> int | None:
         """Option 51: the requested or granted lease time, in seconds (RFC 2132 9.2)."""
-        return self._number(c.OPT_LEASE_TIME)
+        return self._u32(c.OPT_LEASE_TIME)
 
     @property
     def t1_s(self) -> int | None:
         """Option 58: when to renew, in seconds (RFC 2132 9.11)."""
-        return self._number(c.OPT_T1)
+        return self._u32(c.OPT_T1)
 
     @property
     def t2_s(self) -> int | None:
         """Option 59: when to rebind, in seconds (RFC 2132 9.12)."""
-        return self._number(c.OPT_T2)
+        return self._u32(c.OPT_T2)
 
     @property
     def max_size(self) -> int | None:
         """Option 57: the client's maximum message size, including IP and UDP headers (RFC 2132 9.10)."""
-        return self._number(c.OPT_MAX_SIZE)
+        value = self.options.get(c.OPT_MAX_SIZE, b"")
+        return value[0] << 8 | value[1] if len(value) == 2 else None
 
     @property
     def rapid_commit(self) -> bool:
@@ -238,17 +239,18 @@ class Message:
     @property
     def ipv6_only_wait_s(self) -> int | None:
         """Option 108: how long the client disables DHCPv4, in seconds (RFC 8925 3.1)."""
-        return self._number(c.OPT_IPV6_ONLY)
+        return self._u32(c.OPT_IPV6_ONLY)
 
     @property
     def auto_configure(self) -> int | None:
         """Option 116: 1 if the client may configure itself a link-local address, 0 if not (RFC 2563)."""
-        return self._number(c.OPT_AUTO_CONFIGURE)
+        value = self._fixed_size(c.OPT_AUTO_CONFIGURE)
+        return None if value is None else value[0]
 
     @property
     def subnet_selection(self) -> Address | None:
         """Option 118: the subnet to choose an address from (RFC 3011)."""
-        number = self._number(c.OPT_SUBNET_SELECTION)
+        number = self._u32(c.OPT_SUBNET_SELECTION)
         return None if number is None else Address(number)
 
     # --- options of any size ----------------------------------------------------------------------
@@ -322,8 +324,8 @@ class Message:
         return suboptions(self.options.get(c.OPT_RELAY_AGENT, b""))
 
     def _relay_address(self, code: int) -> Address | None:
-        value = self.relay_suboptions.get(code, b"")
-        return Address(int.from_bytes(value, "big")) if len(value) == 4 else None
+        value = self.relay_suboptions.get(code, b"") if c.OPT_RELAY_AGENT in self.options else b""
+        return Address(read_u32(value, 0)) if len(value) == 4 else None
 
     @property
     def link_selection(self) -> Address | None:

@@ -13,6 +13,7 @@ from ._message import Message, pack_option, pack_options
 from ._routes import with_default_route
 
 MIN_REPLY: Final = 300  # some clients and relays drop shorter messages (RFC 1542 2.1)
+_PADDING: Final = bytes(MIN_REPLY)
 _IP_UDP_HEADERS: Final = 28
 _MIN_DATAGRAM: Final = 576  # every client must accept this size (RFC 2131 section 2)
 
@@ -65,7 +66,7 @@ _LOWEST_PRIORITY: Final = 4
 _MAX_CACHED: Final = 256  # cached parameter request lists; a link has a few dozen distinct ones
 _MAX_CACHED_SIZE: Final = 255  # bytes; longer lists are not cached
 
-_NO_OPTIONS: Mapping[int, bytes] = MappingProxyType({})
+_NO_OPTIONS: Final[Mapping[int, bytes]] = MappingProxyType({})
 
 
 class OptionSet(Mapping[int, bytes]):
@@ -186,10 +187,12 @@ def build_reply(
     client_echo = pack_option(c.OPT_CLIENT_ID, client_id) if client_id else b""
     relay = request.options.get(c.OPT_RELAY_AGENT)
     relay_echo = pack_option(c.OPT_RELAY_AGENT, relay) if relay else b""
-    packet = b"".join((head, encoded, client_echo, relay_echo, _END))
+    packet = b"%b%b%b%b%b" % (head, encoded, client_echo, relay_echo, _END)
+    if len(packet) <= MIN_REPLY:
+        return packet + _PADDING[len(packet) :]
     limit = _payload_limit(request.max_size, mtu)
     if len(packet) <= limit:
-        return packet if len(packet) >= MIN_REPLY else packet.ljust(MIN_REPLY, b"\0")
+        return packet
     if message_type == c.NAK:
         return _fit_with_overload(head, options, (client_echo, relay_echo), limit, 0, omitted)  # no overload: Table 3
     free_fields = (0 if boot_file else _FILE) | (0 if server_name else _SNAME)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from ...dhcp import Message, binding_identity
 from ...primitives.identifiers import Address, BlockIndex
@@ -13,8 +14,8 @@ from ..state.component import Component, State
 from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
-_MAC_SIZE = 6
-_NO_CHADDR = bytes(16)
+_MAC_SIZE: Final = 6
+_NO_CHADDR: Final = bytes(16)
 MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 

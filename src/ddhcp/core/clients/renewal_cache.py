@@ -6,7 +6,7 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp import Message, ReplyTemplate
+from ...dhcp import Message, ReplyTemplate, read_u32
 from ...primitives.identifiers import NO_ADDRESS, Address
 from ..effects import Log, RunHook
 from ..state.limits import remember
@@ -16,6 +16,7 @@ MAX_RENEWALS: Final = 4096  # entries, evicted oldest first; about 9 MB
 MAX_SIZE: Final = 576  # bytes; longer messages are not cached
 _XID_AT: Final = 4
 _FLAGS_AT: Final = 10  # behind xid (4 bytes) and secs (2)
+_CIADDR_AT: Final = 12
 
 
 @dataclass(slots=True, init=False)
@@ -56,8 +57,7 @@ class CachedRenewal:
 
     def parse(self, data: bytes) -> Message:
         """Return the cached message with the xid and secs of the datagram ``data``."""
-        xid = data[4] << 24 | data[5] << 16 | data[6] << 8 | data[7]
-        return self.request.repeated(xid, data[8] << 8 | data[9])
+        return self.request.repeated(read_u32(data, _XID_AT), data[8] << 8 | data[9])
 
 
 class RenewalCache:
@@ -73,6 +73,8 @@ class RenewalCache:
 
     def find(self, data: bytes) -> CachedRenewal | None:
         """Return the renewal cache entry that matches a datagram, if any."""
+        if len(data) < _CIADDR_AT + 4 or not read_u32(data, _CIADDR_AT):
+            return None  # no renewal, and not worth hashing
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
     def remember(self, data: bytes, renewal: CachedRenewal) -> None:

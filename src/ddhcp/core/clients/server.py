@@ -15,7 +15,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request
+from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request, read_u32
 from ...dhcp import constants as c
 from ...primitives.identifiers import Address, BlockIndex
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
@@ -103,23 +103,24 @@ class Server(Component):
             if not self._on_bootp(event, link, error.reason, now):
                 self._on_unreadable(event, error.reason, now)
             return
-        if request.message_type == c.LEASEQUERY:
+        kind = request.message_type
+        if kind == c.LEASEQUERY:
             self._queries.answer(request, link, now)
             return
-        if request.message_type == c.REQUEST:
+        if kind == c.REQUEST:
             self._normalise_renewal(request, event, link)
         exchange = self._admission.admit(
             request, binding_identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
         )
         if exchange is not None:
-            self._answer(exchange, event, now)
+            self._answer(exchange, kind, event, now)
 
     def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> None:
         """Remove options 50 and 54 from a renewal or rebind, where some clients send them (RFC 2131 Table 4).
 
         Other clients fill in ciaddr before they have an address, so it takes a sign that the address is in use.
         """
-        ciaddr = Address(int.from_bytes(event.data[CIADDR_AT : CIADDR_AT + 4], "big"))
+        ciaddr = Address(read_u32(event.data, CIADDR_AT))
         if not ciaddr or request.requested_address not in (None, ciaddr):
             return
         lease = self._leases.at(ciaddr)
@@ -139,8 +140,8 @@ class Server(Component):
             request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
             request.options.pop(c.OPT_SERVER_ID, None)
 
-    def _answer(self, exchange: Exchange, event: DhcpReceived, now: float) -> None:
-        context, kind = self._context, exchange.request.message_type
+    def _answer(self, exchange: Exchange, kind: int, event: DhcpReceived, now: float) -> None:
+        context = self._context
         if kind == c.DISCOVER:
             context.tally.discovers += 1
             if self._admission.admit_discover(exchange, now):

@@ -100,7 +100,7 @@ class ClientIndex:
             if is_assigned and before is not None and before is not lease and before.state in ASSIGNED:
                 self._several.setdefault(identity, {before.address: before})
             self._by_identity[identity] = lease
-        if is_assigned and (several := self._several.get(identity)) is not None:
+        if is_assigned and self._several and (several := self._several.get(identity)) is not None:
             several.pop(lease.address, None)
             several[lease.address] = lease
         if chaddr == _NO_CHADDR:

@@ -141,7 +141,7 @@ def has_client_id(identity: bytes) -> bool:
 
 def canonical_identity(identity: bytes) -> bytes:
     """Return the identity that a client has whether or not it repeats its hardware address as an identifier."""
-    return b"\1" + identity[1:] if identity[:1] == b"\4" else identity
+    return b"\1" + identity[1:] if identity and identity[0] == 4 else identity
 
 
 def duplicate_identity(identity: bytes, chaddr: bytes) -> bytes:
