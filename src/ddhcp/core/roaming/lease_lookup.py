@@ -104,10 +104,12 @@ class Lookup(Component):
 
     def find_lease(self, request: Message, link: str, identity: bytes, scope: ScopeNumber, now: float) -> bool:
         """Start a lookup of a client's lease at other nodes. Returns False if there is no peer to query."""
-        if (request.xid, request.chaddr) in self.pending:
+        if self.pending and (request.xid, request.chaddr) in self.pending:
             return True
-        query = _Query(request, link, identity, scope)
         known = self.known_addresses(request, identity, scope, now)
+        if not known and not self._directory.is_needed():
+            return False
+        query = _Query(request, link, identity, scope)
         return any(self._query_owner(query, address, now) for address in known) or self._query_registrars(query, now)
 
     def confirm_address(self, request: Message, link: str, identity: bytes, address: Address, now: float) -> bool:

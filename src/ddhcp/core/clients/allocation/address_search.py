@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
@@ -21,6 +22,8 @@ REPROBE_S: Final = 60.0  # interval between probes of a quarantined address that
 MAX_LIVE_PROBED: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
 PROBE_PENDING: Final = NO_ADDRESS  # in place of an address: a probe is pending
 
+Resumption = Callable[[Exchange], Callback]  # makes the callback that follows a client's probe, should there be one
+
 
 class AddressSearch(Component):
     """Searches this node's blocks for an address that is free or can be reclaimed."""
@@ -31,8 +34,8 @@ class AddressSearch(Component):
         self._termination = termination
         self._conflicts = conflicts
 
-    def find(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
-        """Return an address for a new client, None, or ``PROBE_PENDING`` if ``then`` will be called after a probe."""
+    def find(self, exchange: Exchange, now: float, then: Resumption) -> Address | None:
+        """Return an address for a new client, None, or ``PROBE_PENDING`` if ``then`` resumes it after a probe."""
         scope = exchange.policy.scope
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
@@ -67,7 +70,7 @@ class AddressSearch(Component):
         self._termination.abandon(lease, now)
         return lease.address if self._leases.is_free(lease.address) else None
 
-    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Callback) -> Address | None:
+    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Resumption) -> Address | None:
         """Reclaim the least recently used lease of a MAC with many client identifiers, unless it is in use.
 
         Some machines send a new identifier at each boot. An empty ``chaddr`` selects any such MAC.
@@ -100,7 +103,7 @@ class AddressSearch(Component):
         """Return whether a lease is well past T1 without a renewal (RFC 2131 4.4.5)."""
         return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
 
-    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
+    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Resumption) -> Address | None:
         """Reclaim the address that has been quarantined longest, if a conflict probe finds it unused."""
         for _ in range(MAX_TRIED):
             lease = self._leases.oldest_quarantined(exchange.policy.scope, now)
@@ -114,6 +117,6 @@ class AddressSearch(Component):
             self._termination.postpone_reclaim(lease.address, now + REPROBE_S)
         return None
 
-    def _probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> Address:
-        self._conflicts.probe(exchange, address, now, then)
+    def _probe(self, exchange: Exchange, address: Address, now: float, then: Resumption) -> Address:
+        self._conflicts.probe(exchange, address, now, then(exchange))
         return PROBE_PENDING

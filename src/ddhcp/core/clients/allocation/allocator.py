@@ -13,10 +13,9 @@ from ...ownership.claim_arbitration import is_late
 from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, KEPT, LEASED, OFFERED, SELF, Lease
-from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
-from .address_search import PROBE_PENDING, AddressSearch
+from .address_search import PROBE_PENDING, AddressSearch, Resumption
 
 _ONE_ADDRESS: Final = Safeguard.ONE_ADDRESS  # enum attribute access is slow in Python 3.11
 
@@ -40,10 +39,10 @@ class Allocator(Component):
         self._conflicts = conflicts
         self._search = search
 
-    def choose(self, exchange: Exchange, now: float, then: Callback) -> Address | None:
+    def choose(self, exchange: Exchange, now: float, then: Resumption) -> Address | None:
         """Return the client's current, previous or requested address, else a new one; None if there is none.
 
-        ``PROBE_PENDING`` means that a probe is running and ``then`` will be called.
+        ``PROBE_PENDING`` means that a probe is running and ``then`` resumes the client.
         """
         lease = self.lease_of(exchange, now)
         if lease is not None:

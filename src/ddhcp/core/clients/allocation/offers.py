@@ -9,7 +9,7 @@ from ...state.component import Component, State
 from ...state.lease import ASSIGNED, DECLINED
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
-from .address_search import PROBE_PENDING
+from .address_search import PROBE_PENDING, Resumption
 from .allocator import Allocator
 from .commit import LeaseCommitter
 from .wait_queue import WaitQueue
@@ -33,10 +33,11 @@ class Offers(Component):
         self._wait_queue = wait_queue
         self._conflicts = conflicts
         self._committer = committer
+        self._choose_again: Resumption = lambda exchange: exchanges.continuation(exchange, self.offer_own)
 
     def offer_own(self, exchange: Exchange, now: float) -> None:
         """Allocate and offer an address of this node, or queue the client until there is one."""
-        address = self._allocator.choose(exchange, now, self._exchanges.continuation(exchange, self.offer_own))
+        address = self._allocator.choose(exchange, now, self._choose_again)
         if address is None:
             self.wait(exchange, now)
         elif address != PROBE_PENDING:
@@ -103,7 +104,7 @@ class Offers(Component):
         """Make an offer to a queued client. Returns False if it has to keep waiting."""
         if exchange.policy.reserved is not None:
             return self.offer_reserved(exchange, exchange.policy.reserved, now)
-        address = self._allocator.choose(exchange, now, self._exchanges.continuation(exchange, self.offer_own))
+        address = self._allocator.choose(exchange, now, self._choose_again)
         if address is not None and address != PROBE_PENDING:
             self._offer(exchange, address, now)
         return address is not None
