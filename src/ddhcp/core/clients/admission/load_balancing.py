@@ -40,6 +40,7 @@ RETRY_EVERY: Final = 64
 MAX_RELAY_PATHS: Final = 16384  # pairs of relay and partner; beyond that the oldest is learnt anew
 _DIGEST_SIZE: Final = 8
 _MAC_SIZE: Final = 6
+_crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 
 @dataclass(slots=True)
@@ -65,11 +66,13 @@ class _LinkPeer:
     misses: _Misses = field(default_factory=_Misses)
 
 
-@dataclass(slots=True)
 class _DeferredMessage:
-    exchange: Exchange
-    until: float
-    misses: _Misses  # of the preferred server
+    __slots__ = ("exchange", "misses", "until")
+
+    def __init__(self, exchange: Exchange, until: float, misses: _Misses) -> None:
+        self.exchange = exchange
+        self.until = until
+        self.misses = misses  # of the preferred server
 
 
 class LoadBalancer(Component):
@@ -198,9 +201,14 @@ class LoadBalancer(Component):
         """Return the running servers that outrank this node for a client by rendezvous hashing, highest first."""
         own, heartbeat_s = _rank(self._context.node_id, device), self._context.config.heartbeat_s
         # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
-        running = [peer for peer in servers if not peer.has_left and not peer.is_silent_everywhere(heartbeat_s, now)]
-        higher = [peer for peer in running if _rank(peer.node_id, device) > own]
-        return sorted(higher, key=lambda peer: _rank(peer.node_id, device), reverse=True)
+        higher = [
+            peer
+            for peer in servers
+            if not peer.has_left
+            and not peer.is_silent_everywhere(heartbeat_s, now)
+            and _rank(peer.node_id, device) > own
+        ]
+        return higher if len(higher) < 2 else _by_rank(higher, device)
 
     def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
@@ -241,4 +249,8 @@ def _is_on(address: Address, link: ClientLink) -> bool:
 
 
 def _rank(node_id: bytes, device: bytes) -> tuple[int, bytes]:
-    return zlib.crc32(node_id + device), node_id
+    return _crc32(node_id + device), node_id
+
+
+def _by_rank(servers: list[Peer], device: bytes) -> list[Peer]:
+    return sorted(servers, key=lambda peer: _rank(peer.node_id, device), reverse=True)

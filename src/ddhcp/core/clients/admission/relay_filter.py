@@ -36,13 +36,13 @@ class RelayFilter(Component):
 
     def check(self, giaddr: Address, link: ClientLink, is_astray: bool, now: float) -> str:
         """Return why a relayed message is dropped, or "". ``is_astray``: it failed the reverse path check."""
-        links = self._policies.links.values()
-        if any(own.has(giaddr) for own in links):
+        links = self._policies.links
+        if any(own.has(giaddr) for own in links.values()):
             reason = "own-giaddr"
         elif not self._policies.subnets.accepts_relay(giaddr) and not self._admit_neighbour(giaddr, link, now):
             reason = "relay-not-allowed"
         elif link.name not in self._context.config.policy.relay_interfaces and (
-            is_astray or (not is_on_link(giaddr, link) and any(is_on_link(giaddr, other) for other in links))
+            is_astray or (not is_on_link(giaddr, link) and any(is_on_link(giaddr, other) for other in links.values()))
         ):
             reason = "relay-elsewhere"
         else:
@@ -83,7 +83,8 @@ class RelayFilter(Component):
 
 def is_on_link(address: Address, link: ClientLink) -> bool:
     """Return whether an address is in one of a link's networks."""
-    return any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.addresses)
+    is_in_first = not (address ^ link.address) >> (32 - link.prefix_len)
+    return is_in_first or any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.more)
 
 
 def is_unicast_on(destination: int, link: ClientLink) -> bool:

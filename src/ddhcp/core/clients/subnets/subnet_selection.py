@@ -18,6 +18,7 @@ from ..classification.client_classes import Classifier
 
 UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no client network
 MAX_NETWORKS: Final = 1024  # networks of client links that act as subnets without being configured
+MAX_RELAYS: Final = 4096  # relay agents whose subnets are cached; beyond that the cache starts over
 _LINK_LOCAL: Final = Network(Address(0xA9FE0000), 16)  # RFC 3927 1.6: never assigned by DHCP
 
 
@@ -52,6 +53,7 @@ class SubnetSelector(Component):
                 self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(at)
         relays = [*policy.relays, *(relay for subnet in policy.subnets for relay in subnet.relays)]
         self._relays = AddressSet([relay.span for relay in relays])
+        self._known_relays: dict[Address, tuple[ScopeNumber, ...]] = {}  # the accepted ones, with _behind()
         self._demand.full.clear()
 
     def set_links(self, links: Iterable[ClientLink]) -> None:
@@ -82,10 +84,20 @@ class SubnetSelector(Component):
 
     def accepts_relay(self, giaddr: Address) -> bool:
         """Return whether a relay agent is configured."""
-        if giaddr not in self._relays:
-            return False
+        return self._relay_subnets(giaddr) is not None
+
+    def _relay_subnets(self, giaddr: Address) -> tuple[ScopeNumber, ...] | None:
+        """Return the subnets that list a relay agent, which may be none; None if it is not accepted."""
+        found = self._known_relays.get(giaddr)
+        if found is not None or giaddr not in self._relays:
+            return found
         network = self._plan.network_of(self._plan.scope_at(giaddr) or HOME_SCOPE)
-        return network.prefix_len >= UNNUMBERED or giaddr not in (network.prefix, network.last)
+        if network.prefix_len < UNNUMBERED and giaddr in (network.prefix, network.last):
+            return None
+        if len(self._known_relays) >= MAX_RELAYS:
+            self._known_relays.clear()
+        found = self._known_relays[giaddr] = self._behind(giaddr)
+        return found
 
     def _behind(self, giaddr: Address) -> tuple[ScopeNumber, ...]:
         found: list[ScopeNumber] = []
@@ -113,12 +125,13 @@ class SubnetSelector(Component):
         """Return a client's candidate subnets, by link or subnet selection (RFC 3527, 3011), giaddr or interface."""
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
-        if request.giaddr and self.accepts_relay(request.giaddr):  # any other is on the link, and selects nothing
+        behind = self._relay_subnets(request.giaddr) if request.giaddr else None
+        if behind is not None:  # any other relay is on the link, and selects nothing
             selected = request.link_selection or selected
             if selected is None:
                 if plan.ipv4_scopes == 1 and self._has_rest:
                     return (HOME_SCOPE,)
-                if behind := self._behind(request.giaddr):
+                if behind:
                     return behind
                 selected = request.giaddr
         if selected is not None:
