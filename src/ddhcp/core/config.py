@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from ..dhcp import FqdnPolicy
 from ..swarm import KeyRing
@@ -25,7 +26,7 @@ DEFAULT_MAX_NEW_BLOCKS_PER_MIN = 2048  # a /16 in blocks of the default size
 MAX_REPLICAS = 16  # each lease change costs a message to each of them
 DEFAULT_LEAD_TIME_S = 600
 DEFAULT_HEARTBEAT_S = 5.0
-NEVER = 0xFFFFFFFF  # as ``peer_down_after_s``: only the operator declares a peer down
+NEVER: Final = 0xFFFFFFFF  # as ``peer_down_after_s``: only the operator declares a peer down
 DEFAULT_RENEWAL_SLACK_S = 3600
 MIN_TENTATIVE_TIMEOUT_S = 2
 MAX_BLOCK_TIMEOUT_S = 65535  # a claim carries its timeout in two bytes

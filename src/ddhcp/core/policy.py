@@ -11,7 +11,7 @@ import enum
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ..primitives.identifiers import Address
 from .address_set import AddressSet, Span
@@ -27,9 +27,9 @@ DEFAULT_MIN_LEASE_S = 60  # some clients reject shorter leases
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
 DEFAULT_PROBE_TIMEOUT_S = 0.2
 MAX_PROBE_TIMEOUT_S = 1.0  # clients retransmit or give up after this
-INFINITE_LEASE_S = 0xFFFFFFFF  # RFC 2131 3.3
+INFINITE_LEASE_S: Final = 0xFFFFFFFF  # RFC 2131 3.3
 MAX_LEASE_S = INFINITE_LEASE_S
-LONGEST_GRANT_S = 65530  # beside classic and older nodes: a claim lasts 65535 s at most, of which 5 s are margin
+LONGEST_GRANT_S: Final = 65530  # beside classic and older nodes: a claim lasts 65535 s at most, of which 5 s are margin
 MAX_CLIENT_ID = 255
 _MAC_SIZE = 6
 _ETHERNET = b"\1"  # hardware type prefix of a client identifier that merely repeats the MAC

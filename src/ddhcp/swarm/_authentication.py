@@ -29,7 +29,7 @@ _ENVELOPE: Final = struct.Struct("!BB4s8sQ16s")  # version, timestamp (low byte)
 _TAG_AT = c.HEADER_SIZE + _ENVELOPE.size - _TAG_SIZE
 _INNER_AT = c.HEADER_SIZE + _ENVELOPE.size
 SEAL_OVERHEAD = _ENVELOPE.size + 2
-MAX_STAMP = 0xFFFF
+MAX_STAMP: Final = 0xFFFF
 
 
 @dataclass(frozen=True, slots=True)

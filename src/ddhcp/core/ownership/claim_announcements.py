@@ -37,11 +37,11 @@ from ..state.context import Context
 from ..state.limits import RateLimiter
 from .claims import Claims
 
-SOON_S = 1.0  # delay before announcing that a block has its first lease
+SOON_S: Final = 1.0  # delay before announcing that a block has its first lease
 REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
 RETRY_S = 1.0  # after a failed multicast; doubles with each failure
 MAX_RETRY_S = 30.0
-FAILURE_REPORTED_S = 1.0  # the driver reports a send failure within this time
+FAILURE_REPORTED_S: Final = 1.0  # the driver reports a send failure within this time
 SLOW_DISK_S = 10.0  # or within this time, if the multicast waits for a commit
 ALL_AT_ONCE = 32  # with up to this many blocks, every announcement lists them all
 ANSWER_BURST = 4.0  # INQUIREs per block that are answered at once; classic nodes send bursts of three

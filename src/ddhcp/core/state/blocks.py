@@ -20,9 +20,9 @@ MAX_OUTSIDE = 1 << 18  # blocks tracked outside the pool, in subnets that only p
 _SCAN_BELOW = 16  # ranges are scanned if fewer than one in so many random draws hit a free block
 
 ZERO_ID = bytes(8)
-UNKNOWN_ADDRESS = NodeIdentity(bytes(16))
-DRIFT = 0.02  # maximum relative drift between two clocks, 1 % each
-MAX_TIMEOUT_S = 65535  # the claim lifetime field has 16 bits
+UNKNOWN_ADDRESS: Final = NodeIdentity(bytes(16))
+DRIFT: Final = 0.02  # maximum relative drift between two clocks, 1 % each
+MAX_TIMEOUT_S: Final = 65535  # the claim lifetime field has 16 bits
 TRANSIT_S = 10.0  # maximum message delay, including retransmissions
 LOOK_AHEAD_S = 5.0  # expiry entries within this time are updated together
 MAX_FREED = 65536  # previously owned free blocks that are tracked; the oldest are evicted

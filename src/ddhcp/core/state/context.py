@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import random
-from typing import get_args
+from typing import Final, get_args
 
 from ...primitives.identifiers import Address, NodeIdentity
 from ...swarm import (
@@ -29,7 +29,7 @@ from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 from .peer_authentication import Authenticator
 
 ENVELOPED_CLAIMS_PER_PACKET = 160  # with authentication and an envelope, within an MTU of 1280
-CLAIM_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
+CLAIM_SLACK_S: Final = 100  # a block with leases is claimed for twice the lease time plus this
 
 # Counter names of the extension messages.
 _KINDS: dict[type, str] = {

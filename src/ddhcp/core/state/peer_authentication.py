@@ -14,6 +14,7 @@ import math
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import (
@@ -37,7 +38,7 @@ from .limits import remember
 WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers
 CHALLENGE_INTERVAL_S = 0.5  # one peer is challenged at most this often
 ANSWER_WITHIN_S = 3.0  # timeout for a challenge response, and for the messages buffered until then
-FLOOR_S = 1.0  # sequence numbers from the last one or two such intervals are reported as fresh
+FLOOR_S: Final = 1.0  # sequence numbers from the last one or two such intervals are reported as fresh
 FRESH_S = 5.0  # maximum message age, allowing for a slow disk and a busy mesh
 MAX_HELD = 8  # messages buffered per sender during a challenge
 PROOF_LASTS_S = 8 * 3600.0  # less than half the timestamp cycle; clock drift stays below FRESH_S

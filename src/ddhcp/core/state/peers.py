@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
+from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
 from ..address_set import AddressSet
@@ -15,7 +16,7 @@ from ..pool import Pool
 
 MISSING_AFTER = 1.5  # refresh intervals of silence after which a peer counts as missing
 KNOWN_FOR_S = 600.0  # minimum time for which a silent peer stays on the hash ring
-RESCAN_S = 5.0  # minimum interval between scans of the table
+RESCAN_S: Final = 5.0  # minimum interval between scans of the table
 ROUNDING_S = 1e-3  # margin for floating-point error
 
 
