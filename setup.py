@@ -38,7 +38,7 @@ MODULES = {
     "daemon/links/dhcp6": "backlog frame_sources links6 server_socket",
     "daemon/logs": "event_log",
     "daemon/runtime": "guarded_node muted_senders",
-    "primitives": "histogram identifiers",
+    "primitives": "histogram identifiers octets",
     "store": "changes committer lease_rows",
     "sim": "outbox",  # subclasses a compiled class
 }

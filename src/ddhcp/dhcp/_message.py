@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ..primitives.identifiers import NO_ADDRESS, Address
+from ..primitives.octets import OCTETS
 from . import constants as c
 from ._domain_names import Fqdn, decode_fqdn, has_controls
 from ._suboptions import suboptions
@@ -369,7 +370,7 @@ def pack_option(code: int, value: bytes) -> bytes:
     """Encode one option, splitting a value longer than 255 bytes (RFC 3396 section 6)."""
     size = len(value)
     if size <= _MAX_INSTANCE:
-        return bytes((code, size)) + value
+        return b"%b%b%b" % (OCTETS[code], OCTETS[size], value)
     return b"".join(
         bytes((code, min(_MAX_INSTANCE, size - start))) + value[start : start + _MAX_INSTANCE]
         for start in range(0, size, _MAX_INSTANCE)

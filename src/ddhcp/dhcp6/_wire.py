@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import struct
 from typing import Final
 
 from ..dhcp import DecodeError
+from ..primitives.octets import OCTETS
 from . import constants as c
 
 _OPTION_HEADER_SIZE: Final = 4
-_write_option_header: Final = struct.Struct("!HH").pack  # bound once: attribute lookup is slow in compiled code
 
 
 def pack_option(code: int, value: bytes) -> bytes:
     """Encode one option or sub-option."""
-    header: bytes = _write_option_header(code, len(value))
-    return header + value
+    size = len(value)
+    return b"%b%b%b%b%b" % (OCTETS[code >> 8], OCTETS[code & 255], OCTETS[size >> 8], OCTETS[size & 255], value)
 
 
 def read_options(data: bytes, position: int = 0) -> list[tuple[int, bytes]]:

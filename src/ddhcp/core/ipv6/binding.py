@@ -12,6 +12,7 @@ from typing import Final
 from ...dhcp import suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from ...primitives.digests import blake2b
+from ...primitives.octets import OCTETS
 from .prefix import BITS, lease_text
 
 IA_IDENTITY: Final = b"\5"  # the first byte of an IA's identity
@@ -67,12 +68,12 @@ def ia_chaddr(identity: bytes) -> bytes:
 
 
 def _field(code: int, value: bytes) -> bytes:
-    return bytes((code, len(value))) + value if value else b""
+    return b"%b%b%b" % (OCTETS[code], OCTETS[len(value)], value) if value else b""
 
 
 def leased_field(address: int, length: int) -> bytes:
     """Return the part of ``relay_info`` that names the address or prefix."""
-    return _field(_LEASED, (address << 8 | length).to_bytes(_ADDRESS_SIZE + 1, "big"))
+    return _field(_LEASED, address.to_bytes(_ADDRESS_SIZE, "big") + OCTETS[length])
 
 
 def client_fields(
@@ -82,7 +83,7 @@ def client_fields(
     hop = _field(_RELAY if is_relayed else _NEXT_HOP, next_hop.to_bytes(_ADDRESS_SIZE, "big")) if next_hop else b""
     port = _field(RELAY_CIRCUIT_ID, interface_id[:MAX_PORT_ID]) + _field(RELAY_REMOTE_ID, remote_id[:MAX_PORT_ID])
     link = _field(_NETWORK, network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0"))
-    return _field(_MAC, mac) + hop + port + link
+    return b"%b%b%b%b" % (_field(_MAC, mac), hop, port, link)
 
 
 def read_binding(identity: bytes, relay_info: bytes) -> Binding6:

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
-import struct
 from dataclasses import dataclass
 from typing import Final
 
 from ..errors import ConfigError
 
 BITS: Final = 128
-_GROUPS: Final = struct.Struct("!8H")
+_SIZE: Final = 16  # bytes
+# Precomputed, since every lease logs an address.
+_HEX: Final = tuple(f"{byte:x}" for byte in range(256))
+_PADDED_HEX: Final = tuple(f"{byte:02x}" for byte in range(256))
 
 
 def address_text(address: int) -> str:
     """Format an IPv6 address as RFC 5952 recommends."""
-    text = ":%x:%x:%x:%x:%x:%x:%x:%x:" % _GROUPS.unpack(address.to_bytes(16, "big"))  # noqa: UP031
-    if ":0:0:" not in text:  # ``ipaddress`` takes several times as long, and every lease logs an address
-        return text[1:-1]
-    zeros = ":0:0:"
-    while zeros + "0:" in text:
-        zeros += "0:"
-    before, _, after = text.partition(zeros)
-    return f"{before[1:]}::{after[:-1]}"
+    data = address.to_bytes(_SIZE, "big")
+    groups: list[str] = []
+    zeros = most_zeros = zeros_end = 0
+    for at in range(0, _SIZE, 2):
+        high, low = data[at], data[at + 1]
+        groups.append(_HEX[high] + _PADDED_HEX[low] if high else _HEX[low])
+        zeros = 0 if high or low else zeros + 1
+        if zeros > most_zeros:
+            most_zeros, zeros_end = zeros, len(groups)
+    if most_zeros < 2:
+        return ":".join(groups)
+    return ":".join(groups[: zeros_end - most_zeros]) + "::" + ":".join(groups[zeros_end:])
 
 
 def lease_text(address: int, length: int) -> str:

@@ -15,6 +15,7 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address
+from ....primitives.octets import OCTETS
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...ipv6.binding import leased_field
@@ -52,7 +53,7 @@ class IaRequest(Translation):
         self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, kind: int
     ) -> None:
         super().__init__(xid=transaction.request.xid, chaddr=association.chaddr)
-        self.options[c4.OPT_MESSAGE_TYPE] = bytes((kind,))
+        self.options[c4.OPT_MESSAGE_TYPE] = OCTETS[kind]
         self._owner = owner
         self._transaction = transaction
         self._association = association
@@ -220,7 +221,8 @@ class Associations(Component):
         association.pool = self._pools.for_slot(transaction, association, slot, reserved)
         message = self._message(transaction, association, c4.REQUEST, association.pool, reserved)
         if self._slots.run_at(slot) is not None:
-            message.record = leased_field(*self._slots.leased_at(slot)) + transaction.location
+            address, length = self._slots.leased_at(slot)
+            message.record = leased_field(address, length) + transaction.location
         if is_selecting:
             message.options[c4.OPT_SERVER_ID] = _SELECTED
             message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")

@@ -96,7 +96,8 @@ class Replies6(Component):
 
     def _report(self, transaction: Transaction, association: Association) -> None:
         assert self._leases.plan.slots is not None
-        text = lease_text(*self._leases.plan.slots.leased_at(association.slot))
+        address, length = self._leases.plan.slots.leased_at(association.slot)
+        text = lease_text(address, length)
         fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
         self._context.effects.append(RunHook(("lease6", text, str(fields["mac"]), str(fields["duid"]))))
         fields["seconds"], fields["link"] = association.lease_s, transaction.event.link
