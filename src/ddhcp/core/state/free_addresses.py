@@ -67,7 +67,13 @@ class FreeAddresses:
         """Index the free addresses of a block that has none indexed."""
         if block.taken == len(block.bindings):
             return
-        for address in self.plan.dynamic_addresses(block.index):
+        addresses = self.plan.dynamic_addresses(block.index)
+        is_new = not block.taken and not block.is_open and block.allocators.count(SELF) == len(block.allocators)
+        if is_new and addresses and block.subnet is not None and self._blocked.isdisjoint(addresses):
+            block.free, block.known_to = addresses, None  # the same as below, for a block that was just claimed
+            self.changed_scopes[block.subnet.scope] = None
+            return
+        for address in addresses:
             lease = block.bindings[address - block.first]
             if address not in self._blocked and (lease is None or not is_taken(lease.state)):
                 self._index_free(block, address)
@@ -261,7 +267,8 @@ class FreeAddresses:
 
     def allocators(self, index: BlockIndex) -> list[NodeIdentity]:
         """Return the nodes that may assign a block's addresses, each once."""
-        return list(dict.fromkeys(self._blocks[index].allocators))
+        nodes = self._blocks[index].allocators
+        return nodes[:1] if nodes.count(nodes[0]) == len(nodes) else list(dict.fromkeys(nodes))
 
     def unbound_at(self, index: BlockIndex, node: NodeIdentity) -> list[Address]:
         """Return the unbound addresses of a block that ``node`` may assign, including excluded and reserved ones."""

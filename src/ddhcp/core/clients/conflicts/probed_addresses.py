@@ -127,7 +127,7 @@ class ProbedAddresses(Component):
 
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
-        count = min(BATCH, stock.credit, wanted - len(stock))
+        count = min(min(BATCH, stock.credit), wanted - len(stock))  # mypyc compiles min() of two only
         if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
             return
         probes = self._arp_probes
