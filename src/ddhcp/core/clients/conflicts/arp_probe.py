@@ -192,7 +192,7 @@ class ArpProbes(Component):
 
     def deadline(self) -> float:
         """Return when the next probe is sent or times out, or a proxy ARP test does; infinity if never."""
-        return min(self._timeouts.next_at(), self.sender.deadline(), self._proxy_arp.deadline())
+        return min(min(self._timeouts.next_at(), self.sender.deadline()), self._proxy_arp.deadline())
 
     def run(self, now: float) -> None:
         """Send the queued conflict probes that are due, and finish those that have timed out."""

@@ -127,7 +127,7 @@ class ProbedAddresses(Component):
 
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
-        count = min(min(BATCH, stock.credit), wanted - len(stock))  # mypyc compiles min() of two only
+        count = min(min(BATCH, stock.credit), wanted - len(stock))
         if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
             return
         probes = self._arp_probes
@@ -211,7 +211,7 @@ class ProbedAddresses(Component):
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next probe free addresses in advance, infinity if never."""
-        return min(self._expiries.next_at(), self._next_batch.next_at(), self._next_top_up_at())
+        return min(min(self._expiries.next_at(), self._next_batch.next_at()), self._next_top_up_at())
 
     def run(self, now: float) -> None:
         """Send the due conflict probes, and replace addresses whose probe result is stale."""
