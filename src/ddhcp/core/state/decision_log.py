@@ -10,14 +10,11 @@ from ...primitives.identifiers import NO_ADDRESS, Address
 from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
-KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all together stay below 7 MB
+KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
 
-# (at, message, outcome, reason, address, times), as in Decision
-_Entry = tuple[float, str, str, str, Address, int]
 
-
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
+@dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
 class Decision:
     """The outcome of one client message.
 
@@ -35,6 +32,14 @@ class Decision:
     address: Address
     times: int = 1
 
+    def __init__(self, at: float, message: str, outcome: str, reason: str, address: Address, times: int = 1) -> None:
+        self.at = at
+        self.message = message
+        self.outcome = outcome
+        self.reason = reason
+        self.address = address
+        self.times = times
+
 
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
@@ -44,7 +49,7 @@ class Decisions:
     def __init__(self) -> None:
         self.outcomes = Outcomes()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
-        self._latest: OrderedDict[bytes, list[_Entry]] = OrderedDict()
+        self._latest: OrderedDict[bytes, list[Decision]] = OrderedDict()
         self._names: dict[bytes, bytes] = {}  # of clients in _latest that were left without an address
 
     def __len__(self) -> int:
@@ -58,21 +63,22 @@ class Decisions:
         Repeats are only counted, so that they do not displace its history.
         """
         self.outcomes.note(chaddr, at, message, outcome, reason, address)
-        latest = self._latest
+        latest, decision = self._latest, Decision(at, message, outcome, reason, address)
         kept = latest.get(chaddr)
         if kept is None:
-            latest[chaddr] = [(at, message, outcome, reason, address, 1)]
+            latest[chaddr] = [decision]
             if len(latest) > MAX_CLIENTS:
                 evicted = latest.popitem(False)[0]
                 if evicted in self._names:
                     del self._names[evicted]
             return
         latest.move_to_end(chaddr)
-        _, its_message, its_outcome, its_reason, its_address, times = kept[-1]
-        if address == its_address and message == its_message and outcome == its_outcome and reason == its_reason:
-            kept[-1] = (at, message, outcome, reason, address, times + 1)
+        last = kept[-1]
+        if address == last.address and message == last.message and outcome == last.outcome and reason == last.reason:
+            decision.times = last.times + 1
+            kept[-1] = decision
             return
-        kept.append((at, message, outcome, reason, address, 1))
+        kept.append(decision)
         if len(kept) > KEPT_PER_CLIENT:
             del kept[0]
 
@@ -93,15 +99,13 @@ class Decisions:
     def latest(self, chaddr: bytes) -> Decision | None:
         """Return the outcome of a client's most recent request, if any."""
         kept = self._latest.get(chaddr)
-        return Decision(*kept[-1]) if kept else None
+        return kept[-1] if kept else None
 
     def of(self, chaddr: bytes) -> list[Decision]:
         """Return the recorded request outcomes for a client, oldest first."""
-        return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
+        return list(self._latest.get(chaddr, ()))
 
     def about(self, address: Address) -> list[tuple[bytes, Decision]]:
         """Return the latest request outcomes for an address with their clients, oldest first. Scans the whole table."""
-        found = [
-            (chaddr, Decision(*entry)) for chaddr, kept in self._latest.items() for entry in kept if entry[4] == address
-        ]
+        found = [(chaddr, entry) for chaddr, kept in self._latest.items() for entry in kept if entry.address == address]
         return sorted(found, key=lambda each: each[1].at)[-KEPT_PER_CLIENT:]
