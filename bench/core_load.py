@@ -24,7 +24,7 @@ from ddhcp.core import Node
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.daemon.core_config import node_config, pool_network
-from ddhcp.daemon.main import GC_THRESHOLDS
+from ddhcp.daemon.process.memory import GC_THRESHOLDS
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings.loader import parse
