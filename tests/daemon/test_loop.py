@@ -18,6 +18,7 @@ from ddhcp.core.policy import Policy
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.daemon.loop import Loop
+from ddhcp.daemon.runtime.timer import BootTimer
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore, SqliteStore
 from ddhcp.store.writer import Writer
@@ -129,19 +130,25 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
     assert [type(event) for event in node.events] == [e.ClockStoodStill] * is_reported
 
 
-def test_a_loop_that_never_sleeps_runs_a_timer_that_was_set_meanwhile(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_busy", [True, False])
+def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     loop = Loop(
         cast(Node, FailingNode(failures=-1)), log, MemoryStore(), server_interface="no-such-link",
         client_interfaces=["no-such-link"], hooks=None, config=unstarted_manager(),
     )  # fmt: skip
-    always_ready = os.eventfd(1)
+    always_ready, give_up = os.eventfd(1), BootTimer()
+    give_up_at = boot_time() + 30
+    give_up.arm(give_up_at)
+    loop._watch(give_up.fileno(), lambda now: None)
     loop._watch(always_ready, lambda now: None)
     loop._iterate()
+    if not is_busy:
+        loop._unwatch(always_ready)
     loop._links.rescan_soon()
-    give_up_at = boot_time() + 30
     while "server-link-down" not in (tmp_path / "log").read_text():
-        assert boot_time() < give_up_at
         loop._iterate()
+        assert boot_time() < give_up_at
     loop.close()
+    give_up.close()
     os.close(always_ready)

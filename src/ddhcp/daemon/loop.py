@@ -66,7 +66,7 @@ CLOCK_SET_WITHIN_S = 600.0  # routers without an RTC set their clock within this
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
 HOOKS_TIMEOUT_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
 EXCEPTION_BACKOFF_S = 1.0  # back-off after a timer handler raised
-BUSY_ARM_EVERY_S = 0.005  # a loop that never sleeps may run a new timer this late, except those of the node
+SURVEY_EVERY_S = 0.01  # a timer of a component other than the node may run this late after it was set
 REBUILD_RETRY_S = 5.0  # after the store could not be read
 
 _COUNTERS = tuple(
@@ -187,7 +187,8 @@ class Loop:
         self._names: NameService | None = None
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
-        self._backoff_until = self._rebuild_at = self._arm_at = 0.0
+        self._backoff_until = self._rebuild_at = self._survey_at = 0.0
+        self._components_at = math.inf  # their earliest deadline at the latest survey
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
         self.stop_reason = ""
@@ -255,6 +256,7 @@ class Loop:
             self._names.start()
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
+        self._survey_at = 0.0  # a transfer must not lose time with each of its messages
         if not self._name_exchange.receive(memo, now):
             self._cluster.receive(memo, now)
 
@@ -402,9 +404,9 @@ class Loop:
         if self._request_queue is not None:
             self._request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
-        for key, _ in ready:
+        for position, (key, _) in enumerate(ready):
             # An earlier callback may have closed the descriptor, and its number may have been reused.
-            if watched.get(key.fd) == key:
+            if not position or watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
         if has_backlog:
             self._guard.run(self._links.process_backlog, boot_time())
@@ -421,14 +423,16 @@ class Loop:
     def _wait(self, has_backlog: bool) -> list[tuple[selectors.SelectorKey, int]]:
         """Return the ready descriptors, sleeping if there is nothing to do.
 
-        To ask every component for its deadline costs as much as a packet, so a busy loop does that less often.
+        To ask every component for its deadline costs as much as a packet. So iterations in quick succession share one
+        survey, and sleep only until the next is due.
         """
         now = boot_time()
-        if now < self._arm_at and ((ready := self._selector.select(0)) or has_backlog):
-            return ready
-        self._arm_at = now + BUSY_ARM_EVERY_S
+        timeout_s: float | None = self._survey_at - now
+        if now >= self._survey_at:
+            self._survey_at, timeout_s = now + SURVEY_EVERY_S, None
+            self._guard.run(self._survey, now)
         self._guard.run(self._arm, now)
-        return self._selector.select(0 if has_backlog else None)
+        return self._selector.select(0 if has_backlog else timeout_s)
 
     def _detect_clock_jump(self, now: float) -> None:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
@@ -446,7 +450,11 @@ class Loop:
     # --- time -----------------------------------------------------------------------------------
 
     def _arm(self, now: float) -> None:
-        deadlines = [self._wake_at(now), self._guarded.check_at, self._stop_by, self._service.deadline()]
+        at = min(self._wake_at(now), self._guarded.check_at, self._components_at)
+        self._timer.arm(at if at < math.inf else None)
+
+    def _survey(self, now: float) -> None:
+        deadlines = [self._stop_by, self._service.deadline()]
         if self._guarded.is_broken and self._committer.is_clean:
             deadlines.append(max(now, self._rebuild_at))
         deadlines += [self._links.deadline(), self._cluster.deadline(), self._history.deadline()]
@@ -458,12 +466,15 @@ class Loop:
             deadlines.append(self._control.deadline())
         if self._request_queue is not None:
             deadlines.append(self._request_queue.deadline())
-        self._timer.arm(min((at for at in deadlines if at is not None and at < math.inf), default=None))
+        self._components_at = min((at for at in deadlines if at is not None), default=math.inf)
 
     def _on_timer(self, now: float) -> None:
         self._timer.clear()
         self._guard.run(self._guarded.check, now)
         self._guard.run(self._wake, now)
+        if now < self._components_at and now < self._survey_at:
+            return
+        self._survey_at = 0.0  # a component that works in steps is due again at once
         self._guard.run(self._cluster.run, now)
         self._guard.run(self._history.run, now)
         if self._links.deadline() <= now:
