@@ -10,6 +10,7 @@ from ddhcp.core.effects import SendUnicast
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.swarm import Key, KeyRing
 from support.moving_lan import RELAY, MovingLan, RoutedLan, link_local
+from support.virtual_lan import RANGE_SIZE
 
 POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
@@ -160,6 +161,20 @@ def test_a_clone_of_the_survivor_replaces_its_dead_partner(a, keys):
     lan.feed(a, e.RetirePeer(dead))
     lan.run_for(700)
     assert_healthy(lan, staying)
+
+
+def test_a_clone_does_not_inherit_an_earlier_outage_of_its_original():
+    lan = MovingLan()
+    lan.arrive(40)
+    lan.stop(1)
+    lan.start(1)
+    dead = lan.addresses[0]
+    lan.kill(0)
+    lan.clone(1, onto=0)
+    lan.run_for(15)
+    lan.feed(1, e.RetirePeer(dead))
+    lan.run_for(700)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 40
 
 
 @setups

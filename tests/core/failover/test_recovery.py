@@ -577,6 +577,8 @@ def test_a_block_that_was_released_after_a_backup_is_usable_after_the_lead_time_
     lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
     for client in lan.arrive(100):
         lan.give_back(client, at=0)
+    lan.stop(0)  # which the members remember as a loss
+    lan.start(0)
     backup = lan.disks[1].copy()
     lan.run_for(3000)
     if partner_restarts:

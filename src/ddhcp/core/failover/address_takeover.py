@@ -30,11 +30,11 @@ class AddressTakeover(Component):
         if replicas.has_active(SELF) or replicas.uncompared:
             return math.inf
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
-        if replicas.members[SELF].lost_at is None:
-            # The owner releases an empty block, and this node drops it; the owner is restored from an older backup.
-            may_lack = not has_source and SELF not in replicas.intact
-        else:
-            may_lack = not has_source or replicas.losses() > 1
+        lost_at = replicas.members[SELF].lost_at
+        may_lack = not has_source or (lost_at is not None and replicas.losses() > 1)
+        # The owner releases an empty block, and this node drops it; the owner is restored from an older backup.
+        if SELF in replicas.intact and (lost_at is None or lost_at < replicas.joined_at):
+            may_lack = False
         # After a long partition each side has declared the other down, but no record was lost.
         is_whole = all(
             x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()

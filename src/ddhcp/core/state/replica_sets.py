@@ -330,6 +330,8 @@ class ReplicaSets:
         self.close(replicas.index)
         self.refound(replicas, replicas.epoch, replicas.founder or former)
         replicas.members.pop(self._context.address, None)
+        replicas.members[SELF] = StoredMember(SELF, own.rank, own.state)  # a loss belongs to the former identity
+        self.note_intact(replicas, SELF, False)
         self.update(
             replicas, replace(own, node=former) if down_at is None else StoredMember(former, own.rank, DOWN, down_at)
         )
