@@ -84,6 +84,7 @@ class Authority(Component):
         elif replicas.epoch:
             return states.UNCLAIMED
 
+        # Without a partner the blocks stay open, or the node would claim more. ``Eligibility`` stops its offers.
         if context.is_muted:
             return states.STORE_FAILED
         # Rule 11. This node hangs and is declared down; the partner leases its free addresses; after a power cut
@@ -130,16 +131,16 @@ class Authority(Component):
             return self._times.recovered_at(replicas, SELF)
         if state is states.UNKNOWN_LEASES:
             return replicas.unknown_leases_until or now
-        if state is states.NORMAL and block is not None and block.state is BlockState.CLAIMED:
+        if state.is_allocating and block is not None and block.state is BlockState.CLAIMED:
             return self._claim_ends_at(block)
         return math.inf
 
     def review(self, index: BlockIndex, now: float) -> AuthorityState:
         """Derive a stored block's state, and let the index of free addresses follow it."""
         state = self.state(index, now)
-        if state is states.NORMAL and not self._leases.is_open(index):
+        if state.is_allocating and not self._leases.is_open(index):
             self._context.internal_events.append(AddressesFree())
-        self._leases.set_open(index, state is states.NORMAL)
+        self._leases.set_open(index, state.is_allocating)
         return state
 
     # --- peers ------------------------------------------------------------------------------------
@@ -165,7 +166,7 @@ class Authority(Component):
         """Return whether to grant an address that a client names, although this node may not allocate it (rule 12)."""
         leases, context, index = self._leases, self._context, self._context.pool.index_of(address)
         state, holder = self.state(index, now), leases.binding(address)
-        if state is states.NORMAL and holder is None and leases.allocator(address) == SELF:
+        if state.is_allocating and holder is None and leases.allocator(address) == SELF:
             return False  # the ordinary case
         if not state.is_serving or self.is_held(index) or not self._may_believe(address, evidence):
             return False
@@ -247,11 +248,11 @@ class Authority(Component):
 
     def _may_bind(self, address: Address, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
-        if self._leases.allocator(address) == SELF and (state is states.NORMAL or state.is_held):
+        if self._leases.allocator(address) == SELF and (state.is_allocating or state.is_held):
             return True
         return self._is_reserved_everywhere(address, self._replica_sets.at(address))
 
-    def is_renewable(self, address: Address, now: float) -> bool:
+    def may_have_unknown_lease(self, address: Address, now: float) -> bool:
         """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
         state = self.state(self._context.pool.index_of(address), now)
         return state is states.UNKNOWN_LEASES and self._leases.is_unbound(address)

@@ -6,7 +6,8 @@ from typing import Final
 
 # What a node does for the clients of a block.
 ALLOCATING: Final = "allocating"  # renews leases, and binds its own free addresses
-RENEWING_ONLY: Final = "renewing only"  # and binds reserved addresses, unless the block is held
+# Such a node also binds reserved addresses unless the block is held, and those of clients that it believes (rule 12).
+RENEWING_ONLY: Final = "renewing only"
 COMPARING: Final = "waiting for a comparison"
 NOT_SERVING: Final = "not serving"  # requests go to the node that announces the block
 
@@ -14,7 +15,7 @@ NOT_SERVING: Final = "not serving"  # requests go to the node that announces the
 class AuthorityState:
     """One row of the table: the ``service`` in a block, its ``reason``, what that means, and what ends it."""
 
-    __slots__ = ("ends", "is_held", "is_serving", "meaning", "reason", "service")
+    __slots__ = ("ends", "is_allocating", "is_held", "is_serving", "meaning", "reason", "service")
 
     def __init__(self, service: str, reason: str, meaning: str, ends: str, is_held: bool = False) -> None:
         self.service = service
@@ -22,6 +23,7 @@ class AuthorityState:
         self.meaning = meaning
         self.ends = ends
         self.is_held = is_held  # by the block's owner, which refuses its free addresses instead of referring to a peer
+        self.is_allocating = service == ALLOCATING
         self.is_serving = service in (ALLOCATING, RENEWING_ONLY)
 
 
@@ -45,7 +47,10 @@ RIVAL_CLAIM: Final = AuthorityState(
     NOT_SERVING, "rival-claim", "a node outside the replica set claims the block", "the merge of both sets"
 )
 STORE_FAILED: Final = AuthorityState(
-    RENEWING_ONLY, "store-failed", "this node cannot commit, and renews what its stored rows cover", "a commit"
+    RENEWING_ONLY,
+    "store-failed",
+    "this failover partner cannot commit, and renews what its stored rows cover",
+    "a commit",
 )
 UNCONFIRMED: Final = AuthorityState(
     RENEWING_ONLY, "unconfirmed", "this node is back from an absence in which a partner may have taken over",
@@ -75,7 +80,7 @@ AWAITING_CONSENT: Final = AuthorityState(
 )  # fmt: skip
 NORMAL: Final = AuthorityState(ALLOCATING, "normal", "none of the above", "")
 
-# In the order of precedence.
+# For the manual, in the order in which ``Authority.state`` tests them.
 STATES: Final = [
     NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, STORE_FAILED, UNCONFIRMED, SYNCING,
     NEVER_CLAIMED, JOINING, RECOVERING, UNKNOWN_LEASES, AWAITING_CONSENT, NORMAL,

@@ -212,7 +212,7 @@ class Eligibility(Component):
         if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
             return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
         # A node that was no replica may have leased the address, before this one took over the block.
-        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.is_renewable(address, now)
+        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
         if not may_be_leased and not is_believed:
             if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
                 return Refusal.NOT_AVAILABLE

@@ -8,7 +8,6 @@ from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex
-from ..authority import states
 from ..authority.authority import Authority
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
@@ -172,7 +171,7 @@ class Supervisor(Component):
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
         state = self._authority.review(replicas.index, now)
         due = [self._authority.ends_at(replicas.index, now)]
-        if state is not states.NORMAL and not state.is_held:
+        if not state.is_allocating and not state.is_held:
             return due[0]
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
         due.append(self._takeover.inherit(replicas, now))

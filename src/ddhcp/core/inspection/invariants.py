@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from ..authority.states import NORMAL
 from ..errors import require
 from ..state.blocks import BlockState
 from ..state.lease import SELF
@@ -32,7 +31,7 @@ def check_invariants(components: Components, now: float) -> None:
             index in table.ours and table.ours[index].expires_at <= now
         )
         if index not in sets.to_review and index not in table.changed and not is_due:
-            is_allocating = components.authority.state(index, now) is NORMAL
+            is_allocating = components.authority.state(index, now).is_allocating
             require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")
         for lease in leases.in_block(index):
             require(lease.agreed_by is None or SELF not in lease.agreed_by, "a proposer does not count its own vote")
