@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.core import events as e
@@ -19,6 +21,14 @@ def test_i27_only_configured_relays_are_answered() -> None:
     assert segment.send(discover(giaddr=address("10.9.0.2"))) == []
     assert segment.why(1) == ("ignored", "relay-not-allowed")
     assert segment.ask(discover(giaddr=RELAY)).kind == c.OFFER
+
+
+def test_a_relay_that_was_served_is_ignored_once_a_reload_removes_it() -> None:
+    segment = Segment(RELAYED)
+    assert segment.ask(discover(giaddr=RELAY)).kind == c.OFFER
+    segment.feed(e.Reconfigure(replace(segment.node.config, policy=Policy())))
+    assert segment.send(discover(2, giaddr=RELAY)) == []
+    assert segment.why(2) == ("ignored", "relay-not-allowed")
 
 
 def test_a17_a_giaddr_equal_to_the_server_address_is_ignored() -> None:

@@ -51,6 +51,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
         self.reserved: set[int] = set()
         self.passed: set[int] = set()
         self.planned: set[int] = set()
+        self.known: set[int] = set()
         self.bindings: dict[int, Binding] = {}
 
     def addresses_of(self, index: int) -> list[int]:
@@ -99,6 +100,18 @@ class LeaseTableMachine(RuleBasedStateMachine):
         if POOL.index_of(address) in self.blocks:
             self.table.set_version(address, 1, allocator)
             (self.passed.add if allocator else self.passed.discard)(address)
+
+    @rule(count=st.integers(1, 12), dropped=st.sets(ADDRESSES, max_size=8))
+    def search_ahead(self, count: int, dropped: set[int]) -> None:
+        """The search for addresses to probe skips the blocks that it has exhausted, and misses none by that."""
+        for address in dropped:
+            self.table.make_unknown(address, self.known)
+        for _ in range(3):
+            unknown = set(filter(self.is_free, range(POOL.prefix, POOL.broadcast))) - self.known
+            found = self.table.some_free(0, count, self.known)
+            assert set(found) <= unknown
+            assert len(set(found)) == len(found) == min(count, len(unknown))
+            self.known.update(found)
 
     @rule(address=ADDRESSES)
     def reserve(self, address: int) -> None:
