@@ -454,6 +454,7 @@ class Loop:
         self._timer.arm(at if at < math.inf else None)
 
     def _survey(self, now: float) -> None:
+        self._components_at = now + EXCEPTION_BACKOFF_S  # keeps the loop from spinning if a component raises
         deadlines = [self._stop_by, self._service.deadline()]
         if self._guarded.is_broken and self._committer.is_clean:
             deadlines.append(max(now, self._rebuild_at))
