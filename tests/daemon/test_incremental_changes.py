@@ -8,15 +8,17 @@ import sys
 from collections.abc import Callable
 from dataclasses import fields, replace
 from functools import partial
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
 
 import pytest
+from test_api import lease
 from test_shared_config import Cluster
-from test_shared_reservations import reserved, restart
+from test_shared_reservations import pass_time, reserved, restart
 
 from ddhcp.core import dotted
+from ddhcp.core.failover.supervisor import Supervisor
 from ddhcp.core.host_table import HostTable
 from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.daemon.core_config import node_config
@@ -87,6 +89,7 @@ def outcome(effective: Effective) -> dict[str, object]:
     return indices | {
         "special": sorted(map(repr, hosts.special)),
         "local": hosts.local.fingerprints,
+        "origin": None,
         "config": config,
         "tables": [(each.values, each.is_shared) for each in effective.settings.all_of(dhcp.RESERVATION)],
         "inactive": (effective.rejected, effective.overridden),
@@ -126,6 +129,7 @@ def test_a_change_has_the_result_of_a_full_rebuild(seed: int, tmp_path: Path, mo
     for _ in range(60):
         changes = dict.fromkeys(node.effective.rejected) if node.effective.rejected else random_changes(rng)
         answers: list[object] = []
+        before = node.effective.config.policy.hosts
         is_local, version = rng.random() < 0.7, node.shared.version + rng.choice((-1, 1, 1))
         records = [Record(key, value, version, "ee" * 8, "peer", 10**9) for key, value in changes.items()]
         for each in (node, rebuilder):
@@ -133,7 +137,8 @@ def test_a_change_has_the_result_of_a_full_rebuild(seed: int, tmp_path: Path, mo
             done.then(answers.append)
         refusals = [str(answer) if isinstance(answer, Exception) else None for answer in answers]
         assert refusals[0] == refusals[1]
-        shared = node.shared
+        shared, hosts = node.shared, node.effective.config.policy.hosts
+        assert hosts.changed_addresses(before) == hosts.by_address.keys() ^ before.by_address.keys()
         assert outcome(node.effective) == outcome(overlay(node.effective.local, shared, BUILD))
         assert views(shared) == views(RecordMap(shared.records, shared.digests))
         assert host_index(node.hosts_of(shared)) == host_index(HostIndex.of(shared))
@@ -161,6 +166,23 @@ def test_a_change_that_waits_behind_a_reload_keeps_the_changes_before_it() -> No
     for _ in range(2):
         waiting.pop()()
     assert len(node.effective.config.policy.reservations) == 2
+
+
+def test_a_reservation_has_only_its_own_block_reviewed(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster()
+    addresses = [lease(cluster.swarm, node, node + 1, b"") for node in range(3)]
+    pass_time(cluster, 10)
+    reviewed, review = set(), Supervisor._review
+
+    def note(self: Supervisor, replicas: Any, now: float) -> float:
+        reviewed.add(replicas.index)
+        return review(self, replicas, now)
+
+    monkeypatch.setattr(Supervisor, "_review", note)
+    cluster.run(0, "reserve-host", mac=mac(99), address=addresses[1])
+    assert reviewed == {cluster.hosts[0].node.config.pool.index_of(int(IPv4Address(addresses[1])))}
+    cluster.run(0, "config-set", values={"lease-time": 99})
+    assert len(reviewed) >= 3
 
 
 def lines_run(action: Callable[[], object]) -> int:

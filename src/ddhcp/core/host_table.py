@@ -73,6 +73,7 @@ class HostTable:
     ``addresses``: the keys of ``by_address``, ascending. ``edges``: those for which :func:`is_edge` holds.
     ``special``: those that are not :attr:`~Reservation.is_plain`; :meth:`replacing` adds to the end.
     ``rivals``: those that share an identifier or address with another, in order.
+    ``origin``: the ``addresses`` of the table that this one is derived from, and those that only one of them has.
     """
 
     reservations: tuple[Reservation, ...] = ()
@@ -83,6 +84,7 @@ class HostTable:
     special: tuple[Reservation, ...] = ()
     rivals: tuple[Reservation, ...] = ()
     local: LocalHosts = field(default_factory=lambda: _local_hosts(()))
+    origin: tuple[list[Address], frozenset[Address]] | None = None
 
     def with_mac(self, mac: bytes) -> tuple[Reservation, ...]:
         """Return the reservations that list a MAC address."""
@@ -100,6 +102,12 @@ class HostTable:
         """Return the number of reserved addresses from ``first`` to ``last``."""
         edges = bisect_right(self.edges, last) - bisect_left(self.edges, first) if skips_edges else 0
         return bisect_right(self.addresses, last) - bisect_left(self.addresses, first) - edges
+
+    def changed_addresses(self, before: HostTable) -> set[Address]:
+        """Return the addresses that only one of the two tables reserves."""
+        if self.origin is not None and self.origin[0] is before.addresses:
+            return set(self.origin[1])
+        return self.by_address.keys() ^ before.by_address.keys()
 
     def replacing(
         self, removed: Sequence[Reservation], added: Sequence[Reservation], result: tuple[Reservation, ...]
@@ -131,7 +139,11 @@ class HostTable:
         gone = {host for host in removed if not host.is_plain}
         special = [host for host in self.special if host not in gone] if gone else list(self.special)
         special += [host for host in added if not host.is_plain]
-        return HostTable(result, by_identifier, by_address, addresses, edges, tuple(special), self.rivals, self.local)
+        old, new = ({host.address for host in hosts if host.address is not None} for hosts in (removed, added))
+        return HostTable(
+            result, by_identifier, by_address, addresses, edges, tuple(special), self.rivals, self.local,
+            (self.addresses, frozenset(old ^ new)),
+        )  # fmt: skip
 
 
 def host_table(reservations: tuple[Reservation, ...]) -> HostTable:

@@ -331,7 +331,7 @@ class Node:
         is_edited = config.policy != before.policy
         if not is_edited:  # the address plan stays, and knows reservations by their identity
             config = replace(config, policy=before.policy)
-        plan = self._leases.plan.digest
+        plan = self._leases.plan
         self._context.reconfigure(config)
         self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
@@ -340,8 +340,10 @@ class Node:
             self._components.termination.configure()
         if config.policy.subnets6 or before.policy.subnets6:
             self._components.load_dhcp6().former_prefixes.review(now)
-        self._components.on_links_changed(now)
-        if self._leases.plan.digest != plan:
+        is_of_hosts = is_edited and config.policy.differs_only_in_plain_hosts(before.policy)
+        is_of_hosts = is_of_hosts and replace(config, policy=before.policy) == before
+        self._components.on_links_changed(now, self._leases.plan.changed_reservations(plan) if is_of_hosts else None)
+        if self._leases.plan.digest != plan.digest:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
             self._components.discovery.advertise(now)

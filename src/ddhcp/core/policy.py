@@ -597,9 +597,22 @@ class Policy:
         subnets = [subnet.network.span for subnet in self.subnets]
         return [*subnets, *((x, x) for x in self.hosts.addresses_outside(AddressSet([*subnets, *known])))]
 
-    def reserved_addresses(self) -> list[Address]:
-        """Return the reserved IPv4 addresses and slots."""
-        return [*self.hosts.addresses, *(() if self.slots is None else self.slots.reserved)]
+    def changed_reservations(self, before: Policy) -> set[Address]:
+        """Return the IPv4 addresses and slots that only one of the two policies reserves."""
+        old = set() if before.slots is None else set(before.slots.reserved)
+        new = set() if self.slots is None else set(self.slots.reserved)
+        return self.hosts.changed_addresses(before.hosts) | (old ^ new)
+
+    def reserves(self, address: Address) -> bool:
+        """Return whether an IPv4 address or slot is reserved."""
+        return address in self.hosts.by_address or (self.slots is not None and address in self.slots.reserved)
+
+    def differs_only_in_plain_hosts(self, other: Policy) -> bool:
+        """Return whether the policies are equal but for shared reservations that are :attr:`~Reservation.is_plain`."""
+        ours, theirs = self.hosts, other.hosts
+        names = [each.name for each in fields(self) if each.compare and each.name != "reservations"]
+        is_rest_equal = all(getattr(self, name) == getattr(other, name) for name in names)
+        return is_rest_equal and ours.special == theirs.special and ours.local.fingerprints == theirs.local.fingerprints
 
     def slot_spans(self) -> tuple[Span, ...]:
         """Return the slots of all IPv6 ranges, prefix pools and reservations."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import Address, BlockIndex
 from .authority.authority import Authority
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
@@ -272,21 +272,27 @@ class Components(State):
             self._while_running.add(self.dhcp6)
         return self.dhcp6
 
-    def on_links_changed(self, now: float) -> None:
-        """Apply changed client links, subnets or options, and tell the peers."""
+    def on_links_changed(self, now: float, only: set[Address] | None = None) -> None:
+        """Apply changed client links, subnets or options, and tell the peers.
+
+        ``only``: nothing has changed but whether these addresses are reserved.
+        """
         if self.dhcp6 is not None:
             self.dhcp6.refresh()
             self.policies.stand_ins = self.dhcp6.links.stand_ins()
             self.load_balancer.own_slots = self.dhcp6.links.own_slots
-        self._advertise_links(now)
+        self._advertise_links(now, only)
 
-    def _advertise_links(self, now: float) -> None:
+    def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:
         served = self.policies.subnets.served()
         if self.dhcp6 is not None:
             served |= self.dhcp6.links.served()
         has_other_subnets = self.subnet_exchange.update(served, now)
         self.detector.set_links(self.policies.all_links(), now)
-        self.supervisor.review_all()
+        if only is None or has_other_subnets:
+            self.supervisor.review_all()
+        else:
+            self.supervisor.review_addresses(only)
         if self.load_balancer.update_served() or has_other_subnets:
             self.discovery.advertise(now)
 

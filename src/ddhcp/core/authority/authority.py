@@ -261,11 +261,13 @@ class Authority(Component):
 
     def note_reservations(self, old: Policy, new: Policy, now: float) -> None:
         """Record when addresses were reserved, as peers that are cut off may still lease them."""
-        before, after = set(old.reserved_addresses()), set(new.reserved_addresses())
-        for address in before - after:
-            self._reserved_at.pop(address, None)
-        self._reserved_at.update(dict.fromkeys(after - before, now))
-        self._reserved_at.update(dict.fromkeys(_reassigned(old.hosts.by_address, new.hosts.by_address), now))
+        for address in new.changed_reservations(old):
+            if new.reserves(address):
+                self._reserved_at[address] = now
+            else:
+                self._reserved_at.pop(address, None)
+        if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
+            self._reserved_at.update(dict.fromkeys(_reassigned(old.hosts.by_address, new.hosts.by_address), now))
         if old.slots is not None and new.slots is not None:
             self._reserved_at.update(dict.fromkeys(_reassigned(old.slots.reserved, new.slots.reserved), now))
         self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}

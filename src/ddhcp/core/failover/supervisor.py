@@ -7,7 +7,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
@@ -68,6 +68,11 @@ class Supervisor(Component):
     def review_all(self) -> None:
         """Schedule a failover review of all replica sets, and a rebalancing of all free addresses."""
         self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
+        self._balancer.reset()
+
+    def review_addresses(self, addresses: set[Address]) -> None:
+        """Like :meth:`review_all`, but review only the blocks of ``addresses``."""
+        self._replica_sets.to_review.update((self._context.pool.index_of(x), None) for x in sorted(addresses))
         self._balancer.reset()
 
     def end_waits(self, now: float) -> None:

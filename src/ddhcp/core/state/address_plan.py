@@ -216,7 +216,7 @@ class AddressPlan:
             return None
         if self._dynamic_spans != before._dynamic_spans:
             return None
-        return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
+        return self._policy.changed_reservations(before._policy) | (self._infrastructure ^ before._infrastructure)
 
     def scope_at(self, address: Address) -> ScopeNumber | None:
         """Return the scope of an address; None if it is in none."""
