@@ -123,15 +123,18 @@ def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
     assert is_withheld(lan, client)
 
 
-def test_a_server_that_was_suspended_does_not_undo_a_release():
-    lan = VirtualLan()
+@pytest.mark.parametrize("renewed_for_s", [1, 4 * LEASE_S], ids=["interrupted", "declared down"])
+@pytest.mark.parametrize("servers", [2, 3])
+def test_a_server_that_was_suspended_does_not_undo_a_release(servers, renewed_for_s):
+    lan = VirtualLan(servers)
     (client,) = lan.arrive(1, at=0)
     lan.run_for(60)
     lan.kill(0)
 
     def renew_and_release():
-        lan.keep_renewing([client], 4 * LEASE_S, at=1)
+        lan.keep_renewing([client], renewed_for_s, at=1)
         lan.give_back(client, at=1)
+        lan.run_for(600)
 
     suspend_and_resume(lan, 0, meanwhile=renew_and_release)
     lan.run_for(130)
@@ -151,3 +154,12 @@ def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_le
     lan.loss = 0
     lan.run_for(30)
     assert lan.storing(lan.held[client]) == []
+
+
+def test_a_step_of_the_wall_clock_does_not_let_a_release_end_a_later_lease():
+    lan, client = released_beyond_a_cut()
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.feed(1, e.ClockStoodStill(3000))
+    heal(lan)
+    assert is_withheld(lan, client)
+    assert lan.renew([client]) == {LEASE_S}

@@ -139,12 +139,12 @@ class RecordMerger(Component):
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
-        # A sender that has restarted, or only stores the lease, cannot date the grant. The expiry bounds it.
+        if record.flags & wire.IS_AGE_OF_GRANT:
+            return now - record.age_s <= released_at
+        # A sender that only stores the lease cannot date the grant. The expiry bounds it.
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
-        if record.flags & wire.IS_AGE_OF_GRANT:
-            granted_at = max(granted_at, now - record.age_s)
         return granted_at <= released_at
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:

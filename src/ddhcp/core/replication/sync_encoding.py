@@ -122,15 +122,24 @@ class Encoder(Component):
         record.flags = _flags(lease, to)
         record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
-        is_restored = lease.state is LEASED and lease.since is None and lease.renewed_at == -math.inf
-        if is_restored and lease.held_until > lease.expires_at:
-            # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
-            granted_at = lease.held_until - self._context.config.renewal_slack_s - with_margin_s(lease.term_s)
+        if lease.state is LEASED and (granted_at := self._estimate_grant(lease)) is not None:
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
         record.relay_info, record.fqdn_flags = lease.relay_info[:_MAX_TEXT], lease.fqdn_flags
         return record
+
+    def _estimate_grant(self, lease: Lease) -> float | None:
+        """Return the earliest that a lease's last grant can have been, if a restart or suspension hides its time."""
+        absence = self._context.absence
+        if lease.renewed_at > absence.clock_resumed_at:
+            return None
+        is_restored = lease.since is None and lease.renewed_at == -math.inf and lease.held_until > lease.expires_at
+        if not is_restored and not absence.clock_stopped_s:
+            return None
+        # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
+        ends_at = (lease.held_until if is_restored else lease.expires_at) - self._context.config.renewal_slack_s
+        return max(lease.renewed_at, ends_at - with_margin_s(lease.term_s)) - absence.clock_stopped_s
 
     def digest(self, index: BlockIndex) -> int:
         """Return a checksum of a block's lease records. It leaves out expiry times, which differ from node to node."""
