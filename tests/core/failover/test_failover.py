@@ -11,7 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
 from ddhcp.core.config import NEVER
 from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
-from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Reservation
+from ddhcp.core.policy import INFINITE_LEASE_S, Network, Policy, Reservation, Subnet
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -608,16 +608,19 @@ def test_the_first_claim_of_a_block_that_is_stored_for_a_reservation_is_no_loss_
     assert {member.lost_at for member in members} == {None}
 
 
-def test_a_rebinding_client_that_names_its_dead_server_is_believed():
-    lan = VirtualLan()
+@pytest.mark.parametrize("giaddr", [0, FIRST_SERVER + 10], ids=["on the link", "relayed"])
+@pytest.mark.parametrize("code", [c.OPT_SERVER_ID, c.OPT_REQUESTED_ADDRESS])
+def test_a_rebinding_client_that_names_its_dead_server_or_its_address_is_believed(code, giaddr):
+    lan = VirtualLan(policy=Policy(subnets=(Subnet(Network(0x0A000000, 24), relays=(Network(0x0A000000, 24),)),)))
     lan.partition()
     (client,) = lan.arrive(1, at=1)
     lan.kill(1)
     address = lan.held[client]
-    options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_SERVER_ID: (FIRST_SERVER + 1).to_bytes(4, "big")}
-    request = Message(xid=1000, chaddr=mac(client).ljust(16, b"\0"), ciaddr=address, options=options)
+    named = FIRST_SERVER + 1 if code == c.OPT_SERVER_ID else address
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), code: named.to_bytes(4, "big")}
+    request = Message(xid=1000, chaddr=mac(client).ljust(16, b"\0"), ciaddr=address, giaddr=giaddr, options=options)
     lan.answers.clear()
-    lan.client_sends(0, request, source=address)
+    lan.client_sends(0, request, source=giaddr or address, destination=FIRST_SERVER if giaddr else c.BROADCAST_ADDRESS)
     lan.run_for(3)
     assert [(each.message.message_type, each.message.yiaddr) for each in lan.answers] == [(c.ACK, address)]
 

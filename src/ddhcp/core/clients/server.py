@@ -126,12 +126,16 @@ class Server(Component):
         lease = self._leases.at(ciaddr)
         is_held = lease is not None and lease.state in HELD and lease.chaddr == request.chaddr
         named = [peer for peer in self._peers.partners.values() if peer.partner_address == request.server_identifier]
-        if request.giaddr:
-            is_bound = is_held and request.server_identifier is not None
+        # With option 54 and no lease, the client may be selecting another server, unless that one is silent.
+        may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)
+        if request.giaddr and is_held:
+            is_bound = request.server_identifier is not None
+        elif request.giaddr:  # no source address is a sign, so only rule 12 is a reason to take ciaddr at its word
+            has_both = request.server_identifier is not None and request.requested_address is not None
+            is_bound = not may_select and not has_both and any(x.is_unreachable for x in self._peers.partners.values())
         elif is_unicast_on(event.destination, link):
             is_bound = is_held or event.source == ciaddr
-        else:  # with option 54 and no lease, the client may be selecting another server, unless that one is silent
-            may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)
+        else:
             is_bound = event.source == ciaddr and (is_held or not may_select)
         # It may be accepting the offer of a partner with other ranges, and a NAK would make it start over.
         is_bound = is_bound and not any(not peer.is_unreachable and plan_differs(peer) for peer in named)
