@@ -46,6 +46,7 @@ class AllocationChecker:
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
         self._free_then = len(segment.open_addresses())
+        self._bound_since: set[int] = set()  # the addresses that have got a new lease since that count
         self._parted_alike = True  # whether the servers had one configuration when they were last all connected
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
@@ -54,6 +55,9 @@ class AllocationChecker:
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         """Count an address as leased. The server cannot know whether the client receives the ACK."""
         if message.lease_time_s is not None:
+            is_renewal = self._observer.engine.now < self._ends_at.get(message.yiaddr, 0.0)
+            if not is_renewal or message.chaddr not in self._free_for[message.yiaddr]:
+                self._bound_since.add(message.yiaddr)
             ends_at = max(self._ends_at.get(message.yiaddr, 0.0), self._observer.engine.now + message.lease_time_s)
             self._ends_at[message.yiaddr] = ends_at
             self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
@@ -111,6 +115,7 @@ class AllocationChecker:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
             self._free_then = self._free(self._complete_at)
+            self._bound_since.clear()
 
     def _note_declarations(self) -> None:
         availability, now, lan = self._availability, self._observer.engine.now, self._observer.setup.lan
@@ -170,7 +175,9 @@ class AllocationChecker:
                 return free
         if self._configurations.range_edited_at(client.number) > self._complete_at:
             return 0  # the servers have not divided the new range among themselves
-        return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - (self._free_then - free)
+        # The survivors' share may have consisted of addresses that were not certain to be free, and so not counted.
+        used = max(self._free_then - free, len(self._bound_since & self._open()))
+        return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - used
 
     def _were_lost_apart(self, missing: list[int]) -> bool:
         """Return whether the survivors had time for a takeover between one loss and the next (rule 6)."""
