@@ -23,4 +23,4 @@ def test_every_client_is_served(scenario: str, program: str) -> None:
 def test_every_management_command_succeeds() -> None:
     found = run_job(Job("", "bench.management", ALONE["management"]), LIMIT_S)
     assert found["leases"] == 200
-    assert found["first_rows"]["seconds"] > 0
+    assert all(found[row]["seconds"] > 0 for row in ("first_rows", "browser_clients", "browser_reservations"))

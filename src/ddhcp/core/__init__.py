@@ -1,7 +1,7 @@
 """The pure core of a node: a state machine from events to effects (I/O actions)."""
 
 from ..primitives.pickling import register_frozen
-from . import config, effects, events, policy, pool, records, views
+from . import config, effects, events, host_table, policy, pool, records, views
 from .config import NodeConfig
 from .errors import ConfigError
 from .node import Node
@@ -9,4 +9,4 @@ from .pool import Pool, PoolError, dotted
 
 __all__ = ["ConfigError", "Node", "NodeConfig", "Pool", "PoolError", "dotted"]
 
-register_frozen(*map(vars, (config, effects, events, policy, pool, records, views)))
+register_frozen(*map(vars, (config, effects, events, host_table, policy, pool, records, views)))
