@@ -17,7 +17,7 @@ SOURCE = Path(__file__).resolve().parent.parent / "src"
 PURE = {
     "ddhcp.primitives": (),
     "ddhcp.dhcp": ("ddhcp.primitives",),
-    "ddhcp.dhcp6": ("ddhcp.dhcp",),
+    "ddhcp.dhcp6": ("ddhcp.primitives", "ddhcp.dhcp"),
     "ddhcp.dhcp_client": ("ddhcp.primitives", "ddhcp.dhcp"),
     "ddhcp.swarm": ("ddhcp.primitives",),
     "ddhcp.core": ("ddhcp.primitives", "ddhcp.dhcp", "ddhcp.dhcp6", "ddhcp.swarm"),
