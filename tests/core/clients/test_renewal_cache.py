@@ -129,12 +129,15 @@ def test_a_reload_that_denies_a_client_is_obeyed() -> None:
 
 
 def test_the_cache_is_bounded() -> None:
+    def renewal_of(number: int) -> bytes:
+        return Message(ciaddr=number + 1).encode()
+
     cache = RenewalCache()
     message = CachedRenewal(request(), b"key")
     for number in range(MAX_RENEWALS + 10):
-        cache.remember(number.to_bytes(300, "big"), message)
-    cache.remember(bytes(MAX_SIZE + 1), message)
+        cache.remember(renewal_of(number), message)
+    cache.remember(renewal_of(10).ljust(MAX_SIZE + 1), message)
     assert len(cache) == MAX_RENEWALS
-    assert cache.find((9).to_bytes(300, "big")) is None
-    assert cache.find((10).to_bytes(300, "big")) is message
-    assert cache.find(bytes(MAX_SIZE + 1)) is None
+    assert cache.find(renewal_of(9)) is None
+    assert cache.find(renewal_of(10)) is message
+    assert cache.find(renewal_of(10).ljust(MAX_SIZE + 1)) is None
