@@ -248,6 +248,11 @@ class Reservation:
         ids = (sorted(self.hardware_addresses), sorted(self.client_ids), sorted(self.duids), names, self.deny)
         return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
 
+    @property
+    def is_by_mac_alone(self) -> bool:
+        """Whether a hardware address is all that can match this reservation."""
+        return not (self.client_ids or self.duids or self.hostnames or self.ports)
+
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
         """Return whether this reservation matches a client's identity (:func:`ddhcp.dhcp.identity`) and chaddr.
 

@@ -310,9 +310,15 @@ class Eligibility(Component):
 
     def _is_same_host(self, client: Applicant, holder: Lease) -> bool:
         """Return whether a reserved address is bound to the client's host, under another identity or interface."""
-        reservation = client.reservation
-        if reservation is None or (client.peer is not None and not applies_policy(client.peer)):
+        reservation, peer = client.reservation, client.peer
+        if reservation is None or (peer is not None and not applies_policy(peer)):
             return False
+        # An address is reserved and leased to its host; a peer that lacks the reservation forwards the REQUEST of the
+        # address's former client. The peer's word counts only for what this node cannot check, and if they agree.
+        if peer is not None and holder.chaddr != client.chaddr and not reservation.lists(b"", client.chaddr):
+            is_checked = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
+            if is_checked or plan_differs(peer):
+                return False
         is_listed = any(client.chaddr) or reservation.lists(holder.identity, holder.chaddr)
         return is_listed and self._leases.is_reservation_holder(holder, client.chaddr)
 
