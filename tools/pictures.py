@@ -23,20 +23,18 @@ from playwright.sync_api import sync_playwright
 from rich.console import Console
 from rich.text import Text
 
+from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE
+from ddhcp.core import dotted
+from ddhcp.ctl.daemon_client import Daemon
+from ddhcp.dhcp_client import ClientState
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.forwarder import Forwarder
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.mesh import Mesh
+
 ROOT = Path(__file__).resolve().parent.parent
 IMAGES = ROOT / "docs" / "images"
-sys.path.insert(0, str(ROOT / "tests"))
-
-from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
-from ddhcp.core import dotted  # noqa: E402
-from ddhcp.ctl.daemon_client import Daemon  # noqa: E402
-from ddhcp.dhcp_client import ClientState  # noqa: E402
-from ddhcp.testbed import kernel, layout  # noqa: E402
-from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient  # noqa: E402
-from ddhcp.testbed.links import Netlink  # noqa: E402
-from ddhcp.testbed.mesh import Mesh  # noqa: E402
-from support.forwarder import Forwarder  # noqa: E402
-
 NODES = ("office", "lab", "attic", "lobby", "cafe")
 REALMS = len(NODES)
 LINKS = ("clt0", "clt0", "clt2", "clt3", "clt3")
