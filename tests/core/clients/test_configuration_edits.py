@@ -185,3 +185,19 @@ def test_a_host_that_boots_with_a_free_address_gets_its_reservation_while_partne
     free = next(x for x in range(LOW.first, LOW.last) if x not in taken)
     assert lan.kinds(c.REQUEST, 100, o50=free) == {c.NAK}
     assert lan.join(100) == host.address
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_quick_moves_between_reservations_leave_no_lease_behind(servers):
+    lan = WatchedLan(servers, policy=Policy(ranges=(LOW,)))
+    assert lan.boot(1)
+    for reserved in (HIGH.first, LOW.last, HIGH.last, None):
+        former = lan.held[1]
+        hosts = (Reservation((mac(1),), address=reserved),) if reserved else ()
+        lan.edit(Policy(ranges=(LOW,), reservations=hosts))
+        lan.run_for(6)
+        assert lan.reboot([1]) == {0}
+        assert lan.boot(1)
+        lan.run_for(1)
+        assert lan.held[1] != former
+        assert {disk.leases[former].state for disk in lan.disks} == {"released"}

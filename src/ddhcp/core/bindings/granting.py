@@ -6,8 +6,10 @@ import math
 from typing import Final
 
 from ...dhcp import Message
+from ...dhcp.constants import REQUEST
 from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
+from ..compat.capabilities import plan_differs
 from ..effects import ProlongLease
 from ..errors import require
 from ..membership.address_usage import AddressUsage
@@ -109,7 +111,7 @@ class Granting(Component):
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
         if other is not None:
-            self._leave(other, now)
+            self._leave(other, address, request, now)
         return granted_s
 
     def _begin(self, lease: Lease, term_s: int, now: float) -> None:
@@ -188,11 +190,21 @@ class Granting(Component):
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
-    def _leave(self, other: Lease, now: float) -> None:
+    def _leave(self, other: Lease, chosen: Address, request: Message | None, now: float) -> None:
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
         elif other.state is LEASED:
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
-            self._termination.release(other.address, now, is_relayed=may_return)
+            is_moved = request is not None and request.message_type == REQUEST and self._is_moved(other, chosen)
+            self._termination.release(other.address, now, is_relayed=may_return and not is_moved)
+
+    def _is_moved(self, other: Lease, chosen: Address) -> bool:
+        """Return whether every member would refuse a client its old address, so that no grant can be on its way."""
+        plan = self._leases.plan
+        if chosen >= FIRST_SLOT:  # a DHCPv6 client keeps the old address if the Reply is lost
+            return False
+        is_allowed = plan.is_in_ranges(other.address) or plan.reservation(other.address) is not None
+        is_alike = not any(plan_differs(peer) for peer in self._replica_sets.at(other.address).peers)
+        return is_alike and (plan.reservation(chosen) is not None or not is_allowed)
