@@ -133,6 +133,18 @@ def test_a_name_follows_its_client_while_the_old_lease_still_runs() -> None:
         assert labels(table) == {address: "laptop"}
 
 
+@pytest.mark.parametrize(("old", "new"), [(3, 9), (9, 3)])
+def test_a_name_follows_its_client_within_one_second(old: int, new: int) -> None:
+    tables = [NameTable(FirstUseTimes()) for _ in range(2)]
+    for address, now in ((old, 5.2), (new, 5.6)):
+        for clock_offset, table in enumerate(tables):
+            table.put(NamedLease(address, "laptop", PRINTER, renewed_at=now), "", now, clock_offset)
+            assert labels(table) == {address: "laptop"}
+    for receiver, sender in (tables, tables[::-1]):
+        receiver.merge(sender.rankings())
+        assert labels(receiver) == {new: "laptop"}
+
+
 def test_reserved_names_cannot_be_taken_by_other_clients() -> None:
     table = NameTable(FirstUseTimes())
     table.put(NamedLease(2, "printer", STRANGER), "", 1)

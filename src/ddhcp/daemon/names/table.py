@@ -58,6 +58,7 @@ class _Candidate:
     domain: str
     first_seen_ms: int
     renewed_at_s: int
+    observed_at_s: int  # the renewal by this node's clock alone, without what peers report
     arrived_at: float  # in this table, on the node's clock
     presence: Presence | None = None  # the latest probe's result
     is_refusal_reported: bool = False
@@ -129,7 +130,7 @@ class NameTable:
         before = self._candidates.get(lease.address)
         if before is None and len(self._candidates) >= MAX_NAMES and not lease.is_configured:
             return
-        renewed_at_s = int(max(0, lease.renewed_at + wall_offset))
+        renewed_at_s = observed_at_s = int(max(0, lease.renewed_at + wall_offset))
         is_renewal = before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac)
         if before is not None and is_renewal:
             renewed_at_s = max(renewed_at_s, before.renewed_at_s)
@@ -137,10 +138,15 @@ class NameTable:
         seen_at = lease.renewed_at if renewed_at_s and not is_renewal else now
         first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
-        candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, now)
+        candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, observed_at_s, now)
         if before is not None and is_renewal:
             candidate = replace(
-                before, lease=lease, domain=domain, first_seen_ms=first_seen_ms, renewed_at_s=renewed_at_s
+                before,
+                lease=lease,
+                domain=domain,
+                first_seen_ms=first_seen_ms,
+                renewed_at_s=renewed_at_s,
+                observed_at_s=observed_at_s,
             )
         self._candidates[lease.address] = candidate
         self._by_label.setdefault(lease.label, {})[lease.address] = candidate
@@ -221,6 +227,7 @@ class NameTable:
         candidates = [x for x in asking if self._is_allowed(x.lease) or any(map(x.is_sibling, reserved))]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
+        _order_renewals(candidates)
         _share_presence(candidates)
         by_domain: dict[str, list[_Candidate]] = {}
         for candidate in sorted(candidates, key=_Candidate.rank):
@@ -271,6 +278,17 @@ def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
     """Order candidates by seniority, without the IPv6 leases for which a probe of an IPv4 address decides."""
     siblings = _siblings(candidates)
     return sorted((each for each in candidates if each.lease.address not in siblings), key=_Candidate.seniority)
+
+
+def _order_renewals(candidates: list[_Candidate]) -> None:
+    """Date each lease of a client at least a second after its previous one, since peers exchange whole seconds."""
+    previous: dict[tuple[bytes, bool], tuple[float, int]] = {}
+    for each in sorted(candidates, key=lambda each: each.lease.renewed_at):
+        lease = each.lease
+        earlier_at, earlier_s = previous.get((lease.mac, lease.is_ipv6), (lease.renewed_at, 0))
+        at_s = max(each.observed_at_s, earlier_s + (lease.renewed_at > earlier_at))
+        each.renewed_at_s = max(each.renewed_at_s, at_s)
+        previous[lease.mac, lease.is_ipv6] = (lease.renewed_at, at_s)
 
 
 def _share_presence(candidates: list[_Candidate]) -> None:
