@@ -89,6 +89,19 @@ def test_reserve_defaults_to_the_current_address(run: Run, daemon: Daemon) -> No
     assert (status, err.count("\n"), "has no address now" in err) == (2, 1, True)
 
 
+def test_reserve_takes_the_latest_of_several_leases(run: Run, daemon: Daemon) -> None:  # noqa: F811
+    asked: list[dict[str, Any]] = []
+    rows = [
+        row(f"10.0.0.{host}", "pc", heard_s=heard_s) for host, heard_s in ((20, None), (21, 90), (115, 0), (116, 7))
+    ]
+    leases = {"leases": rows, "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
+    daemon.answer = answering(
+        asked, reservations={"hosts": [], "shared": []}, leases=leases, reserve_host={"shared": []}
+    )
+    assert run("reserve", "pc")[0] == 0
+    assert asked[-1]["address"] == "10.0.0.115"
+
+
 def test_nodes_that_did_not_answer_are_named(run: Run, daemon: Daemon) -> None:  # noqa: F811
     missing = [{"address": "fe80::3", "name": "yard", "why": "silent"}]
     nodes = {"asked": 2, "waiting": 0, "missing": missing, "missing_left_out": 0}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 from functools import cached_property
 
 from ..console.addresses import read_ipv4, read_mac
@@ -12,6 +13,12 @@ from .daemon_client import Daemon, Object
 from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
 
 _MAX_LISTED = 5
+
+
+def _grant_age(row: Object) -> tuple[float, float]:
+    """Order leases by their last ACK. Its time is unknown after a restart; then the later expiry comes first."""
+    heard_ago_s = row.get("heard_ago_s")
+    return math.inf if heard_ago_s is None else heard_ago_s, -row["expires_in_s"]
 
 
 class ClientLookup:
@@ -56,9 +63,9 @@ class ClientLookup:
         return list(self._daemon.clients_about(subject))
 
     def addresses_of(self, macs: list[str]) -> list[tuple[str, str]]:
-        """Return address and MAC address of each active lease of these devices."""
+        """Return address and MAC address of each active lease of these devices, the most recently granted first."""
         rows = (row for mac in macs for row in self._leases(mac) if row["mac"] == mac)
-        return [(row["address"], row["mac"]) for row in rows if row["state"] == "leased"]
+        return [(row["address"], row["mac"]) for row in sorted(rows, key=_grant_age) if row["state"] == "leased"]
 
     @cached_property
     def leases6(self) -> list[Object]:
