@@ -19,7 +19,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS
 from ddhcp.core.inspection.tables import MAX_BLOCKS_SCANNED, in_order
-from ddhcp.core.policy import Policy, Reservation
+from ddhcp.core.policy import Network, Policy, Reservation, Subnet
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.http.metrics import exposition
@@ -27,6 +27,7 @@ from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
+from ddhcp.primitives.identifiers import BlockIndex
 from ddhcp.swarm import SwarmCodec
 from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm
@@ -411,6 +412,24 @@ def test_explain_does_not_predict_an_offer_for_a_denied_client() -> None:
     text = " ".join(host.ask("explain", subject="02:00:00:00:02:03")["because"])  # type: ignore[arg-type]
     assert "denies this hardware address" in text
     assert "would be offered" not in text
+
+
+def test_explain_counts_the_free_addresses_of_a_subnet() -> None:
+    subnet = Subnet(Network(CONFIG.pool.first_address(BlockIndex(0)), 24))
+    swarm = VirtualSwarm(1, replace(CONFIG, policy=Policy(subnets=(subnet,))))
+    swarm.run_for(30)
+    host = Host(swarm, 0)
+    free = host.ask("status")["leases"]["free"]  # type: ignore[index]
+    assert free
+    assert f"one of {free} free addresses" in " ".join(host.ask("explain", subject="02:00:00:00:02:77")["because"])  # type: ignore[arg-type]
+
+
+def test_a_request_for_another_server_is_not_explained_as_a_fault(host: Host) -> None:
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), 50: bytes((10, 0, 0, 77)), 54: bytes((10, 0, 0, 250))}
+    host.swarm.client_sends(0, Message(xid=1, chaddr=client(3), options=options))
+    answer = host.ask("explain", subject="02:00:00:00:02:03")
+    assert answer["decision"]["reason"] == "other-server-chosen"  # type: ignore[index]
+    assert "was not for this node" in answer["because"][0]  # type: ignore[index]
 
 
 def test_options_are_set_and_removed(host: Host) -> None:

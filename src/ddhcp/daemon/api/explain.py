@@ -34,7 +34,7 @@ _REASONS = {
     "no-free-address": "this node had no free address; the client gets an offer as soon as there is one",
     "who-uses-it": "another host may be using this client's address",
     "other-node": "the address is in another node's block",
-    "other-server-chosen": "the client chose the offer of another server on its network",
+    "other-server-chosen": "the client chose the offer of another server, so this node need not answer",
     "owner-unknown": "the owner of the address's block is unknown; if there is one, it may answer",
     "unknown-client": "this node has no record of the requested lease",
     "outside-ranges": "the address is outside the configured ranges",
@@ -133,7 +133,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     else:
         if_nowhere.append(f"This node has no lease of {mac_text(chaddr)} in its own blocks.")
         if not is_denied:
-            if_nowhere += _why_no_new_lease(inspect.totals())
+            if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_here())
         if decision is None:
             if_nowhere.append(
                 "No recent message from this client: it is on another network, or its packets do not arrive here."
@@ -185,6 +185,8 @@ def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTC
     """Say what became of a client's last message, given its API row."""
     about = f" for {row['address']}" if row["address"] else ""
     outcome = outcomes.get(row["outcome"], row["outcome"])
+    if row["reason"] == "other-server-chosen":
+        outcome = "not for this node"
     text = f"Its last {row['message']}{about}, {duration(row['ago_s'])} ago, was {outcome}"
     return f"{text}: {row['why']}." if row["why"] else f"{text}."
 
@@ -265,7 +267,7 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
             return f"{address} is {other} ({who})."
 
 
-def _why_no_new_lease(totals: Totals) -> list[str]:
+def _why_no_new_lease(totals: Totals, free: int) -> list[str]:
     reasons = []
     if not totals.link_up:
         reasons.append("The server link is down, so no block can be claimed.")
@@ -273,8 +275,8 @@ def _why_no_new_lease(totals: Totals) -> list[str]:
         reasons.append("The node is still learning existing claims; it claims its first block after that.")
     if totals.is_stopping:
         reasons.append("The node is stopping and offers nothing new.")
-    if totals.leases_free:
-        reasons.append(f"It would be offered one of {totals.leases_free} free addresses as soon as it asks.")
+    if free:
+        reasons.append(f"It would be offered one of {free} free addresses as soon as it asks.")
     else:
         reasons.append("This node has no free address right now; new clients are queued until it has one.")
     return reasons
