@@ -122,8 +122,9 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
     if view.recovering_s > 0:
         yield Problem(
             "recovering", WARNING,
-            "This node lacks lease records, as a store was lost or rolled back. It renews leases, and allocates from "
-            f"the affected blocks again in {_time(view.recovering_s)}. If none is unknown, `{END_WAIT}` ends the wait.",
+            "This node may lack lease records: a server was declared down, or its store was lost or rolled back. It "
+            f"renews leases, and allocates from the affected blocks again in {_time(view.recovering_s)}. If no lease "
+            f"is unknown, `{END_WAIT}` ends the wait.",
         )  # fmt: skip
     if view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
