@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
+import random
 import signal
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,7 +12,7 @@ from typing import Any, cast
 
 import pytest
 
-from ddhcp.core import Node
+from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
 from ddhcp.core.policy import Policy
@@ -145,10 +146,26 @@ def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: 
     loop._iterate()
     if not is_busy:
         loop._unwatch(always_ready)
-    loop._links.rescan_soon()
+    loop._links._rescan_at = boot_time()
     while "server-link-down" not in (tmp_path / "log").read_text():
         loop._iterate()
         assert boot_time() < give_up_at
     loop.close()
     give_up.close()
     os.close(always_ready)
+
+
+def test_interfaces_are_checked_in_the_iteration_that_brings_a_policy(tmp_path: Path) -> None:
+    log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
+    node, manager = Node(NodeConfig(Pool(0x0A000000, 24, 32)), random.Random(0)), unstarted_manager()
+    loop = Loop(
+        node, log, MemoryStore(), server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
+        config=manager,
+    )  # fmt: skip
+    loop._links.rescan(boot_time())
+    due_at, ready = loop._links._rescan_at, os.eventfd(1)
+    loop._watch(ready, lambda now: loop._activate_shared(manager.effective.settings, node.config))
+    loop._iterate()
+    assert loop._links._rescan_at > due_at  # each check of a missing interface sets the time of the next
+    loop.close()
+    os.close(ready)

@@ -188,6 +188,7 @@ class Loop:
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
         self._backoff_until = self._rebuild_at = self._survey_at = 0.0
+        self._has_new_policy = False
         self._components_at = math.inf  # their earliest deadline at the latest survey
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
@@ -400,7 +401,7 @@ class Loop:
     def _iterate(self) -> None:
         watched = self._selector.get_map()
         has_backlog = self._links.has_backlog
-        ready = self._wait(has_backlog)
+        ready = self._wait(has_backlog or self._has_new_policy)
         if self._request_queue is not None:
             self._request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
@@ -408,6 +409,9 @@ class Loop:
             # An earlier callback may have closed the descriptor, and its number may have been reused.
             if not position or watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
+        if self._has_new_policy:  # an interface may have waited for it, and the next request may ask for the status
+            self._has_new_policy = False
+            self._guard.run(self._links.rescan, boot_time())
         if has_backlog:
             self._guard.run(self._links.process_backlog, boot_time())
         self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
@@ -420,7 +424,7 @@ class Loop:
             self._guard.run(self._start_hooks, boot_time())
         self._service.alive(boot_time())
 
-    def _wait(self, has_backlog: bool) -> list[tuple[selectors.SelectorKey, int]]:
+    def _wait(self, has_work: bool) -> list[tuple[selectors.SelectorKey, int]]:
         """Return the ready descriptors, sleeping if there is nothing to do.
 
         To ask every component for its deadline costs as much as a packet. So iterations in quick succession share one
@@ -432,7 +436,7 @@ class Loop:
             self._survey_at, timeout_s = now + SURVEY_EVERY_S, None
             self._guard.run(self._survey, now)
         self._guard.run(self._arm, now)
-        return self._selector.select(0 if has_backlog else timeout_s)
+        return self._selector.select(0 if has_work else timeout_s)
 
     def _detect_clock_jump(self, now: float) -> None:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
@@ -529,7 +533,7 @@ class Loop:
 
     def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
         self._reconfigure(settings, replace(config, keys=self._node.config.keys), boot_time())
-        self._links.rescan_soon()  # an interface may have waited for this policy
+        self._has_new_policy = True
 
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         if config.options != self._node.config.options:

@@ -16,7 +16,6 @@ from ...core import events as e
 from ...core.events import Surroundings
 from ...core.policy import Policy
 from ...dhcp.constants import BROADCAST_ADDRESS
-from ...system.clock import boot_time
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber
@@ -163,10 +162,6 @@ class Links:
         """Return when :meth:`rescan` is next due to check the interfaces."""
         due_at = min(self._rescan_at, self.peers.deadline())
         return due_at if self._links6 is None else min(due_at, self._links6.deadline())
-
-    def rescan_soon(self) -> None:
-        """Make :meth:`rescan` due at once."""
-        self._rescan_at = boot_time()
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
         """Queue an ARP probe or an ICMP echo request. Raises OSError."""
