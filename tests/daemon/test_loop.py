@@ -163,6 +163,7 @@ def test_interfaces_are_checked_in_the_iteration_that_brings_a_policy(tmp_path: 
         config=manager,
     )  # fmt: skip
     loop._links.rescan(boot_time())
+    loop._unwatch(loop._timer.fileno())  # or a timer that is due would check them
     due_at, ready = loop._links._rescan_at, os.eventfd(1)
     loop._watch(ready, lambda now: loop._activate_shared(manager.effective.settings, node.config))
     loop._iterate()
