@@ -163,3 +163,11 @@ def test_a_step_of_the_wall_clock_does_not_let_a_release_end_a_later_lease():
     heal(lan)
     assert is_withheld(lan, client)
     assert lan.renew([client]) == {LEASE_S}
+
+
+def test_a_suspension_does_not_make_a_release_look_later_than_the_clients_return():
+    lan, client = released_beyond_a_cut()
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    suspend_and_resume(lan, 1000)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == [0, 1]

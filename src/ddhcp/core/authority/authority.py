@@ -238,7 +238,7 @@ class Authority(Component):
     def _may_be_reassigned(self, lease: Lease, now: float) -> bool:
         """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
         absence = self._context.absence
-        frozen_s = absence.clock_stopped_s if lease.renewed_at <= absence.clock_resumed_at else 0.0
+        frozen_s = absence.missed_since(lease.renewed_at)
         if lease.state is not KEPT and lease.expires_at - frozen_s > now:
             return False
         is_syncing = (

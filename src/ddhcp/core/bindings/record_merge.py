@@ -139,6 +139,7 @@ class RecordMerger(Component):
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
+        released_at -= self._context.absence.missed_since(released_at)
         if record.flags & wire.IS_AGE_OF_GRANT:
             return now - record.age_s <= released_at
         # A sender that only stores the lease cannot date the grant. The expiry bounds it.

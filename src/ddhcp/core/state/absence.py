@@ -31,3 +31,7 @@ class Absence:
         self.waits_until = -math.inf  # until then an unconfirmed node allocates nothing
         self.has_resigned = False  # rule 10; stored; implies ``is_unconfirmed`` after a start
         self.is_partner_alive = False  # kept current only while this node is unconfirmed or cannot commit
+
+    def missed_since(self, at: float) -> float:
+        """Return how many seconds this node's clock may have missed since it showed ``at``."""
+        return self.clock_stopped_s if at <= self.clock_resumed_at else 0.0
