@@ -18,7 +18,6 @@ from test_shared_config import Cluster
 from test_shared_reservations import pass_time, reserved, restart
 
 from ddhcp.core import dotted
-from ddhcp.core.failover.supervisor import Supervisor
 from ddhcp.core.host_table import HostTable
 from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.daemon.core_config import node_config
@@ -168,17 +167,19 @@ def test_a_change_that_waits_behind_a_reload_keeps_the_changes_before_it() -> No
     assert len(node.effective.config.policy.reservations) == 2
 
 
-def test_a_reservation_has_only_its_own_block_reviewed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_reservation_has_only_its_own_block_reviewed() -> None:
     cluster = Cluster()
     addresses = [lease(cluster.swarm, node, node + 1, b"") for node in range(3)]
     pass_time(cluster, 10)
-    reviewed, review = set(), Supervisor._review
+    reviewed = set()
 
-    def note(self: Supervisor, replicas: Any, now: float) -> float:
-        reviewed.add(replicas.index)
-        return review(self, replicas, now)
+    class Queue(dict):  # a compiled class cannot be patched, but its attributes can be replaced
+        def __delitem__(self, index: int) -> None:
+            reviewed.add(index)
+            super().__delitem__(index)
 
-    monkeypatch.setattr(Supervisor, "_review", note)
+    for host in cluster.hosts:
+        host.node._components.replica_sets.to_review = Queue()
     cluster.run(0, "reserve-host", mac=mac(99), address=addresses[1])
     assert reviewed == {cluster.hosts[0].node.config.pool.index_of(int(IPv4Address(addresses[1])))}
     cluster.run(0, "config-set", values={"lease-time": 99})
