@@ -7,7 +7,10 @@ import random
 import pytest
 
 from ddhcp.core import NodeConfig, Pool
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
+from ddhcp.core.state.blocks import BlockEvent
 from support.roaming_helpers import lease
 from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
@@ -51,3 +54,16 @@ def test_a_node_that_was_silent_when_replicas_were_chosen_is_added_once_it_is_he
     swarm.cut = lambda sender, receiver: False
     swarm.run_for(55)  # one announcement, and less than the lease
     assert swarm.storing(address) == [0, 1, 2]
+
+
+def test_a_replica_without_a_claim_does_not_ask_for_it_at_every_review():
+    swarm = VirtualSwarm(2, NodeConfig(Pool(0x0A000000, 24, 32), lease_time_s=60))
+    swarm.run_for(60)
+    index = swarm.nodes[0].config.pool.index_of(lease(swarm, 0, 1))
+    swarm.run_for(5)
+    components, sent = swarm.nodes[1]._components, []
+    components.table.apply(index, BlockEvent.RELEASED)
+    for _ in range(20):
+        components.replica_sets.to_review[index] = None
+        sent += [each for each in swarm.feed(1, e.Wake()) + swarm.feed(1, e.Wake()) if isinstance(each, f.SendUnicast)]
+    assert len(sent) == 1

@@ -19,6 +19,7 @@ from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 
 RESCAN_S: Final = 15.0
+ASK_GAP_S: Final = 1.0
 TRANSFER_POLL_S: Final = 0.75  # while etcd is asked to transfer a block
 QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
 
@@ -82,14 +83,21 @@ class ClaimTakeover(Component):
             is_forgotten = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
             may_take = is_leader and replicas.epoch and (is_members or is_forgotten)
             return self._take_over(block, now) if may_take else math.inf
-        if not is_leader:  # its announcements were lost; the answer repeats the claim
-            for peer in replicas.current_peers() if replicas.epoch else []:
-                self._channels.update(peer, index, now).asks = True
+        if not is_leader:
+            self._ask_for_claim(replicas, now)
         elif not replicas.epoch:
             self._claimer.want_if_available(index, now)
         elif block is None or (block.state is BlockState.ORPHAN and replicas.is_represented_by(block.owner_address)):
             self._claimer.reclaim(index, now)
         return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
+
+    def _ask_for_claim(self, replicas: ReplicaSet, now: float) -> None:
+        """Ask the members for the claim, whose announcements may have been lost; an answer repeats it."""
+        # No member has the claim yet; an answer's records cause another review, which would ask again at once.
+        if replicas.epoch and now >= replicas.claim_asked_at + ASK_GAP_S:
+            for peer in replicas.current_peers():
+                self._channels.update(peer, replicas.index, now).asks = True
+                replicas.claim_asked_at = now
 
     def _take_over(self, block: Block, now: float) -> float:
         former = self._peers.get(block.owner_address)

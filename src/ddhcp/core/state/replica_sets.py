@@ -34,9 +34,9 @@ class ReplicaSet:
     """The nodes that store one address block's leases, and how far this node is synchronised with them."""
 
     __slots__ = (
-        "adopted_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced",
-        "joined_at", "lost_at", "members", "needs_all", "newcomers", "outsider", "peers", "refused", "round",
-        "syncing_since", "uncompared", "unknown_leases_until", "unmerged",
+        "adopted_at", "claim_asked_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact",
+        "is_fenced", "joined_at", "lost_at", "members", "needs_all", "newcomers", "outsider", "peers", "refused",
+        "round", "syncing_since", "uncompared", "unknown_leases_until", "unmerged",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, epoch: int, founder: NodeIdentity) -> None:
@@ -47,6 +47,7 @@ class ReplicaSet:
         self.peers: list[Peer] = []  # exactly the other members that are not down
         self.lost_at = -math.inf  # the latest loss of a member whose grants may be unknown here
         self.joined_at = -math.inf  # when this node joined on invitation
+        self.claim_asked_at = -math.inf  # when this node last asked the members for a missing claim
         self.has_chosen_members = False
         self.refused: tuple[NodeIdentity, ...] = ()  # nodes that declined to join
         self.intact: tuple[NodeIdentity, ...] = ()  # members that rejoin with all the records that they had
