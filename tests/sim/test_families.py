@@ -147,6 +147,7 @@ REGRESSIONS = {
     "a crash makes the partners believe that their disks were rolled back": ("recovery", 0, {}),
     "a resignation leaves blocks open": ("recovery", 1, {}),
     "a server that resigned in strict mode returns into a partition": ("cascade", 90018, {}),
+    "a block that lost its replicas while it was empty gets none": ("paused", 102023, {}),
 }
 
 

@@ -118,7 +118,9 @@ class Granting(Component):
         """Prepare a new binding for replication."""
         config, replicas = self._context.config, self._replica_sets.at(lease.address)
         if not replicas.has_chosen_members and not replicas.peers:
-            self._selector.adjust_members(replicas, now)
+            retry_at = self._selector.adjust_members(replicas, now)
+            if retry_at < math.inf:
+                self._replica_sets.to_review[replicas.index] = None  # which sets the timer
         lease.since, lease.place = now, SELF
         is_dynamic = self._leases.plan.reservation(lease.address) is None
         lease.is_pending = (is_dynamic and term_s > config.lead_time_s) or config.replicas_before_ack > 0

@@ -72,9 +72,10 @@ class ReplicaSelector(Component):
         """Add and dismiss replica set members. Returns when to recheck."""
         index = replicas.index
         is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
-        if not is_needed and not self._leases.has_bindings(index):
-            return math.inf  # the spare block of a mesh node
-        self._replica_sets.note_members_chosen(replicas)
+        is_spare = not is_needed and not self._leases.has_bindings(index)  # of a mesh node; its first lease chooses
+        self._replica_sets.note_members_chosen(replicas, not is_spare)
+        if is_spare:
+            return math.inf
         wanted, retry_at = self._wanted(replicas, now), math.inf
         if replicas.refused and len(wanted) < self._context.config.replicas:
             retry_at = max(x.lost_at or 0.0 for x in replicas.members.values()) + INVITE_AGAIN_S

@@ -301,9 +301,9 @@ class ReplicaSets:
         self._leases.close_proposals(replicas.index)
         self.compare(replicas)
 
-    def note_members_chosen(self, replicas: ReplicaSet) -> None:
-        """Record that replicas have been selected for an address block, even if there was no candidate."""
-        replicas.has_chosen_members = True
+    def note_members_chosen(self, replicas: ReplicaSet, are_chosen: bool) -> None:
+        """Record whether replicas have been selected for an address block, even if there was no candidate."""
+        replicas.has_chosen_members = are_chosen
 
     def review_incomplete(self) -> None:
         """Have the replica sets reviewed that lack members, because there may be another candidate."""
