@@ -148,6 +148,7 @@ REGRESSIONS = {
     "a resignation leaves blocks open": ("recovery", 1, {}),
     "a server that resigned in strict mode returns into a partition": ("cascade", 90018, {}),
     "a block that lost its replicas while it was empty gets none": ("paused", 102023, {}),
+    "a replica renews under a claim that it knows only from a third party": ("sites", 103019, {}),
 }
 
 

@@ -320,5 +320,9 @@ class PeerClaims(Component):
         """Record a block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, claim.closed_s)
         owner = self._activity.on_indirect_claim(claim.owner, claim.owner_id, now + closed_s, now)
-        self._claimed(Claim(claim.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
+        event = BlockEvent.CLAIMED_BY_STRONGER
+        block = self._claimed(Claim(claim.index, closed_s), event, owner, now, is_relayed=True)
+        # That time includes a quarantine or is a guess. It keeps this node out, but no lease may rely on it.
+        if block.state is BlockState.CLAIMED:
+            block.slack_s = closed_s
         self._context.count("swarm.hearsay_taken")

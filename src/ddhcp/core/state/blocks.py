@@ -144,7 +144,7 @@ class Block:
     ``announced_at``, ``timeout_s``, ``claim_expires_at``: time, lifetime and expiry of the last announcement.
     ``is_relayed``: the claim was relayed or restored from the store.
     ``clock_stopped_s``: how long the local clock has been stopped since the announcement.
-    ``slack_s``: by how long a claim that was restored from the store may outlast the announced one.
+    ``slack_s``: by how long a claim from the store or a third party may outlast the announced one.
     ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
 
     While CLAIMING:
