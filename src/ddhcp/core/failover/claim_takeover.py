@@ -97,7 +97,7 @@ class ClaimTakeover(Component):
         if replicas.epoch and now >= replicas.claim_asked_at + ASK_GAP_S:
             for peer in replicas.current_peers():
                 self._channels.update(peer, replicas.index, now).asks = True
-                replicas.claim_asked_at = now
+                self._replica_sets.note_claim_asked(replicas, now)
 
     def _take_over(self, block: Block, now: float) -> float:
         former = self._peers.get(block.owner_address)

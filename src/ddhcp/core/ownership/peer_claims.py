@@ -324,5 +324,5 @@ class PeerClaims(Component):
         block = self._claimed(Claim(claim.index, closed_s), event, owner, now, is_relayed=True)
         # That time includes a quarantine or is a guess. It keeps this node out, but no lease may rely on it.
         if block.state is BlockState.CLAIMED:
-            block.slack_s = closed_s
+            block.slack_s = float(closed_s)
         self._context.count("swarm.hearsay_taken")

@@ -305,6 +305,10 @@ class ReplicaSets:
         """Record whether replicas have been selected for an address block, even if there was no candidate."""
         replicas.has_chosen_members = are_chosen
 
+    def note_claim_asked(self, replicas: ReplicaSet, now: float) -> None:
+        """Record that this node has asked the members for a block's missing claim."""
+        replicas.claim_asked_at = now
+
     def review_incomplete(self) -> None:
         """Have the replica sets reviewed that lack members, because there may be another candidate."""
         count = self._context.config.replicas
