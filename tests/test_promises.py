@@ -35,7 +35,7 @@ from ddhcp.store.history import HistoryQuery, read_periods
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
-RELEASES = ("9f28d78", "7812f38", "f7edac8")
+RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
@@ -191,6 +191,24 @@ def test_a_database_of_the_third_release_loads_completely(tmp_path: Path) -> Non
         assert (lease.term_s, lease.relay_info, lease.fqdn_flags) == (300, b"\1\2p7", 1)
         assert lease.expires_at - members[1].lost_at == pytest.approx(310)
         assert ([x.index for x in found.blocks], [x.index for x in found.claims]) == ([124], [44])
+
+
+@pytest.mark.parametrize(("dump", "own", "partner"), [("store.sql", 1, 2), ("store-stopped.sql", 2, 1)])
+def test_a_database_of_the_fourth_release_loads_completely(dump: str, own: int, partner: int, tmp_path: Path) -> None:
+    """The stores of a dual-stack pair. The second server was shut down cleanly, and then the first one was killed."""
+    path = restore(f"2b0f748/{dump}", tmp_path)
+    identities = {n: bytes.fromhex(f"fe8000000000000000aa00fffe00000{n}") for n in (1, 2)}
+    for _ in ("migrate", "reopen"):
+        store = SqliteStore(path, Pool(0x0A0000C0, 26, 32))
+        contents = store.load()
+        store.close()
+        found = contents.start_event()
+        assert (found.node.address, found.node.has_resigned) == (identities[own], own == 2)
+        assert [(x.address, x.has_resigned) for x in found.peers] == [(identities[partner], partner == 2)]
+        leased = [x for x in found.leases if x.state == "leased"]
+        assert [x.address for x in leased[:3]] == [0x0A0000DB, 0x0A0000E0, 0x0A0000E3]
+        assert [x.identity.hex() for x in leased[3:]] == [f"05{ia}5e1000090003000102005e100009" for ia in ("03", "19")]
+        assert (len(found.replica_sets), contents.skipped) == (6, 0)
 
 
 def test_the_name_holders_file_loads_completely() -> None:

@@ -1,4 +1,4 @@
-"""The shared configuration stays compatible with release f7edac8."""
+"""The shared configuration stays compatible with releases f7edac8 and 2b0f748."""
 
 from __future__ import annotations
 
@@ -41,6 +41,14 @@ def test_a_released_file_opens_whole(tmp_path: Path) -> None:
         assert shared.records["deny 02:00:00:00:00:67"].previous == "true"
         ((winner, loser),) = shared.conflicts
         assert (winner.author_name, winner.value, loser.author_name, loser.value) == ("garage", '"3h"', "attic", '"2h"')
+
+
+def test_a_released_file_with_appended_changes_opens_whole(tmp_path: Path) -> None:
+    shutil.copy(RELEASED.parents[1] / "2b0f748/store.config", tmp_path)
+    effective = unstarted_manager(store=tmp_path / "store").effective
+    assert effective.config.lease_time_s == 3 * 3600
+    assert [each.address for each in effective.config.policy.reservations] == [0x0A000011]
+    assert effective.shared.values["ipv6 reservation 02:00:5e:10:00:01"] == '{"address": "2001:db8:1::17"}'
 
 
 def test_newer_records_are_stored_under_keys_that_the_release_keeps_and_ignores(tmp_path: Path) -> None:
