@@ -40,8 +40,8 @@ SUBPACKAGE_LAYERS = {
         "testbed"
     ),
     "ddhcp.core": (
-        "ipv6 identity compat state membership ownership replication authority bindings failover roaming clients "
-        "inspection dispatch"
+        "ipv6 definitions identity compat state membership ownership replication authority bindings failover roaming "
+        "clients inspection dispatch"
     ),
 }
 
@@ -181,7 +181,7 @@ def import_cycles(package: str) -> list[str]:
     return [name for name in files if name in reachable_from(name)]
 
 
-@pytest.mark.parametrize("package", ["ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"])
+@pytest.mark.parametrize("package", ["ddhcp.core", "ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"])
 def test_there_are_no_import_cycles(package: str) -> None:
     assert import_cycles(package) == []
 

@@ -40,6 +40,7 @@ class NodeConfig:
     ``block_timeout_s``: the minimum claim lifetime. ``tentative_timeout_s``: how long an inquiry reserves a block.
     ``spare_leases``: free addresses to keep ready. ``needless_timeout_s``: the idle time before a block is released.
     ``learning_phase``: listen for up to a block timeout before the first claim.
+    ``lone_start_s``: for how long at least a node listens that has no stored claims and hears nobody.
     ``max_new_blocks_per_min``: the rate and burst limit of new claims.
     ``prefer_availability``: claim any free block during a partition, at the risk of duplicate addresses.
     ``has_registry``: claim blocks in etcd rather than by multicast.
@@ -85,6 +86,7 @@ class NodeConfig:
     peer_down_after_s: int | None = None
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
     fqdn_policy: FqdnPolicy = field(default_factory=FqdnPolicy)
+    lone_start_s: float = 0.0
 
     def __post_init__(self) -> None:
         if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:

@@ -9,14 +9,12 @@ import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ..primitives.identifiers import Address
 from .address_set import AddressSet
+from .definitions.reservation import Reservation
 from .errors import require
-
-if TYPE_CHECKING:
-    from .policy import Reservation
 
 # The first byte of an identifier's key.
 MAC: Final = b"m"

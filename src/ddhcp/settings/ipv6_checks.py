@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from ipaddress import IPv6Network
 from typing import NamedTuple
 
+from ..core.definitions.slot_plan import SlotPlan
 from ..core.ipv6.prefix import BITS, Prefix, Range6
-from ..core.ipv6.slot_plan import SlotPlan
 from ..core.ipv6.slots import slot_of
 from ..core.policy import Policy
 from . import dhcp
@@ -27,7 +27,7 @@ class _Span(NamedTuple):
 
 def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     """Find what overlaps, lies in no subnet, or cannot be kept in the lease table."""
-    plan = policy.slots or SlotPlan(policy)
+    plan = policy.slots or SlotPlan(policy.subnets6, policy.classes, policy.hosts.special)
     in_ipv6 = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
     subnets, pools = [], []
     for entry, subnet in zip(in_ipv6, policy.subnets6, strict=True):

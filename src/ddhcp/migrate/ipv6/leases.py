@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 
+from ...core.definitions.slot_plan import SlotPlan
 from ...core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
 from ...core.ipv6.prefix import Prefix
-from ...core.ipv6.slot_plan import SlotPlan
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
 from ...dhcp6.constants import OPT_IA_NA, OPT_IA_PD

@@ -18,9 +18,9 @@ from ....primitives.identifiers import NO_ADDRESS, Address
 from ....primitives.octets import OCTETS
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
+from ...definitions.slot_plan import SlotPlan
 from ...ipv6.binding import leased_field
 from ...ipv6.prefix import BITS, lease_text
-from ...ipv6.slot_plan import SlotPlan
 from ...ipv6.slots import slot_of
 from ...state.client_log import client_fields6
 from ...state.component import Component, State

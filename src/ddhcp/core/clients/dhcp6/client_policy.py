@@ -12,9 +12,9 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
+from ...definitions.slot_plan import SlotPlan
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import BITS, Prefix
-from ...ipv6.slot_plan import SlotPlan
 from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State

@@ -11,9 +11,9 @@ from typing import Final
 from ....primitives.identifiers import Address
 from ...address_set import AddressSet, Span, addresses_between
 from ...bindings.address_space import AddressSpace
+from ...definitions.slot_plan import SlotPlan
 from ...ipv6.binding import read_binding
 from ...ipv6.prefix import BITS
-from ...ipv6.slot_plan import SlotPlan
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ...state.lease import HELD

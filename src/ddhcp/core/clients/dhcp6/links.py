@@ -9,9 +9,9 @@ from ....dhcp6 import Message
 from ....dhcp6.constants import OPT_DNS_SERVERS
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.address_space import AddressSpace
+from ...definitions.slot_plan import NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import BITS, Prefix
-from ...ipv6.slot_plan import NO_SUBNET, SlotPlan
 from ...ipv6.slots import tag_of
 from ...policy import Policy
 from ...state.component import Component, State

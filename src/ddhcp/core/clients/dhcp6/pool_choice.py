@@ -7,8 +7,8 @@ from typing import Final
 
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address, ScopeNumber
+from ...definitions.slot_plan import SlotPlan
 from ...ipv6.binding import read_binding
-from ...ipv6.slot_plan import SlotPlan
 from ...membership.subnet_exchange import SubnetExchange
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, Lease

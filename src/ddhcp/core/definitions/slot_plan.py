@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ...primitives.identifiers import Address
 from ..address_set import AddressSet, Span, merge_spans
-from .prefix import BITS, Range6
-from .slots import (
+from ..ipv6.prefix import BITS, Range6
+from ..ipv6.slots import (
     PAGE_SIZE,
     SCATTERED,
     SCATTERED_FROM,
@@ -19,9 +20,9 @@ from .slots import (
     slot_of,
     slot_spans,
 )
-
-if TYPE_CHECKING:
-    from ..policy import Policy, Reservation, Subnet6
+from .client_class import ClientClass
+from .reservation import Reservation
+from .subnet import Subnet6
 
 MAX_RANGE: Final = SCATTERED  # of a larger range, the first so many addresses are used
 MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
@@ -83,8 +84,10 @@ class SlotPlan:
     ``reserved``: by slot. ``spans``: all slots.
     """
 
-    def __init__(self, policy: Policy) -> None:
-        self.subnets = policy.subnets6
+    def __init__(
+        self, subnets: tuple[Subnet6, ...], classes: Sequence[ClientClass], hosts: Sequence[Reservation]
+    ) -> None:
+        self.subnets = subnets
         self._order = sorted(range(len(self.subnets)), key=lambda number: self.subnets[number].network.first)
         self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
         self.pools = [Pool6(NO_SUBNET, 0)]
@@ -93,9 +96,9 @@ class SlotPlan:
         self._runs: list[Run] = []
         self._firsts: list[int] = []
         self._recent: Run | None = None  # the last one that run_at() found
-        wanted = self._dynamic_runs(policy)
+        wanted = self._dynamic_runs(classes, hosts)
         self._place(wanted)
-        if outside := self._reserved_runs(policy):
+        if outside := self._reserved_runs(hosts):
             self._place([*outside, *wanted])
         dynamic: list[list[Span]] = [[] for _ in self.pools]
         for run in self._runs:
@@ -143,9 +146,9 @@ class SlotPlan:
         self.pools.append(pool)
         return len(self.pools) - 1
 
-    def _dynamic_runs(self, policy: Policy) -> list[Run]:
+    def _dynamic_runs(self, classes: Sequence[ClientClass], hosts: Sequence[Reservation]) -> list[Run]:
         runs: list[Run] = []
-        for client_class in policy.classes:
+        for client_class in classes:
             by_subnet: dict[int, list[Range6]] = {}
             for addresses in client_class.ranges6:
                 if (found := self.subnet_at(addresses.first)) is not None:
@@ -153,7 +156,7 @@ class SlotPlan:
             for number, ranges in by_subnet.items():
                 pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
                 runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool, _OF_CLASS)]
-        fixed = [host.prefix6 for host in policy.hosts.special if host.prefix6 is not None]
+        fixed = [host.prefix6 for host in hosts if host.prefix6 is not None]
         for number, subnet in enumerate(self.subnets):
             pool = self._add_pool(Pool6(number, BITS, subnet.only))
             whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
@@ -171,10 +174,10 @@ class SlotPlan:
                     runs += _linear_runs(low, high, each.length, pool, _ORDINARY)
         return runs
 
-    def _reserved_runs(self, policy: Policy) -> list[Run]:
+    def _reserved_runs(self, hosts: Sequence[Reservation]) -> list[Run]:
         """Note all reservations, and return the runs of those outside the pools."""
         runs: list[Run] = []
-        for host in policy.hosts.special:
+        for host in hosts:
             wanted: list[tuple[int, int, int]] = []
             if host.address6 is not None and (number := self.subnet_at(host.address6)) is not None:
                 pool = next(x for x in self.pools_of[number] if not self.pools[x].is_class_range)

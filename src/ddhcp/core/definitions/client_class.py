@@ -1,0 +1,77 @@
+"""Client classes and their criteria."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from ..errors import ConfigError
+from ..ipv6.prefix import Prefix, Range6
+from .network import AddressRange, Network
+from .profile import Profile
+
+_MAC_SIZE = 6
+
+
+KNOWN = "known"  # the class of all hosts that have a reservation
+
+
+@dataclass(frozen=True, slots=True)
+class Sent:
+    """A client class criterion: an option equals, starts with (``beginnings``) or contains (``parts``) a value."""
+
+    code: int
+    values: tuple[bytes, ...] = ()
+    beginnings: tuple[bytes, ...] = ()
+    parts: tuple[bytes, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ClientClass:
+    """A client class. A member must meet every given criterion, each by at least one of its values.
+
+    ``vendor_prefixes``: prefixes of option 60. ``user_classes``: values of option 77.
+    ``mac_prefixes``: 1 to 6 leading bytes of the MAC.
+    ``circuit_ids``, ``remote_ids``: exact values of option 82's sub-options 1 and 2.
+    ``sent``: conditions on other options.
+    ``any_of``, ``all_of``, ``none_of``: membership of ``KNOWN`` or of classes defined earlier.
+
+    ``ranges``, ``ranges6``: addresses that only members get, in preference to others.
+    ``deny``: members are not served.
+    ``subnets``, ``subnets6``: where ``profile`` and ``deny`` apply; both empty for all.
+    ``is_assigned``: reservations name this class, so it needs no criterion.
+    """
+
+    name: str
+    vendor_prefixes: tuple[bytes, ...] = ()
+    user_classes: tuple[bytes, ...] = ()
+    mac_prefixes: tuple[bytes, ...] = ()
+    circuit_ids: tuple[bytes, ...] = ()
+    remote_ids: tuple[bytes, ...] = ()
+    profile: Profile = field(default_factory=Profile)
+    deny: bool = False
+    sent: tuple[Sent, ...] = ()
+    any_of: tuple[str, ...] = ()
+    all_of: tuple[str, ...] = ()
+    none_of: tuple[str, ...] = ()
+    ranges: tuple[AddressRange, ...] = ()
+    subnets: tuple[Network, ...] = ()
+    is_assigned: bool = False
+    ranges6: tuple[Range6, ...] = ()
+    subnets6: tuple[Prefix, ...] = ()
+
+    @property
+    def has_criteria(self) -> bool:
+        """Whether the class has match criteria, rather than being assigned only by reservations."""
+        sent = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
+        return any((*sent, self.sent, self.any_of, self.all_of, self.none_of))
+
+    def __post_init__(self) -> None:
+        criteria = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
+        if not self.has_criteria and not self.is_assigned:
+            raise ConfigError(f"class {self.name}: give a criterion, else it would be everyone")
+        if not all(value for values in criteria for value in values):
+            raise ConfigError(f"class {self.name}: an empty value matches nobody or everybody; leave it out")
+        if any(len(prefix) > _MAC_SIZE for prefix in self.mac_prefixes):
+            raise ConfigError(f"class {self.name}: a hardware address prefix has at most {_MAC_SIZE} bytes")
+        if self.name == KNOWN:
+            raise ConfigError(f"class {KNOWN} is there already: all hosts with a reservation; use another name")

@@ -1,0 +1,131 @@
+"""Host reservations, and how they recognise a client."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from ...primitives.identifiers import Address
+from ..errors import ConfigError
+from ..ipv6.prefix import Prefix, address_text
+from ..pool import dotted
+from .network import Network
+from .profile import Profile
+
+MAX_CLIENT_ID = 255
+_ETHERNET = b"\1"  # hardware type prefix of a client identifier that merely repeats the MAC
+_DUID_AT = 5  # in a client identifier of type 255, after the IAID (RFC 4361 6.1)
+_MAC_SIZE = 6
+
+
+_NO_PROFILE = Profile()
+
+
+@dataclass(frozen=True, slots=True)
+class Reservation:
+    """A host reservation.
+
+    It matches any of ``hardware_addresses``, ``client_ids`` (option 61), ``duids`` (RFC 4361) and ``hostnames``
+    (case-insensitive), or ``circuit_ids`` and ``remote_ids`` (option 82; both must match if both are given).
+
+    ``address``: the fixed address, None for a dynamic one. ``hostname``: sent as option 12.
+    ``deny``: the host is not served.
+    ``name``: for display; defaults to the host name or first MAC.
+    ``is_shared``: it comes from the swarm-wide list rather than the local configuration.
+    ``subnets``, ``subnets6``: where it applies; both empty for all. ``classes``: classes assigned to the host.
+    ``address6``, ``prefix6``: its fixed IPv6 address and delegated prefix.
+    """
+
+    hardware_addresses: tuple[bytes, ...] = ()
+    client_ids: tuple[bytes, ...] = ()
+    duids: tuple[bytes, ...] = ()
+    hostnames: tuple[bytes, ...] = ()
+    address: Address | None = None
+    hostname: bytes = b""
+    profile: Profile = field(default_factory=Profile, hash=False)
+    deny: bool = False
+    name: str = ""
+    is_shared: bool = False
+    circuit_ids: tuple[bytes, ...] = ()
+    remote_ids: tuple[bytes, ...] = ()
+    subnets: tuple[Network, ...] = ()
+    classes: tuple[str, ...] = ()
+    address6: int | None = None
+    prefix6: Prefix | None = None
+    subnets6: tuple[Prefix, ...] = ()
+
+    def __post_init__(self) -> None:
+        if not self.name:
+            object.__setattr__(self, "name", self._derived_name())
+        if not (self.hardware_addresses or self.client_ids or self.duids or self.hostnames or self.ports):
+            raise ConfigError(
+                f"host {self.name}: give a hardware address, client identifier, DUID, host name or circuit id"
+            )
+        for mac in self.hardware_addresses:
+            if len(mac) != _MAC_SIZE or mac[0] & 1 or not any(mac):
+                raise ConfigError(f"host {self.name}: {mac.hex(':') or 'nothing'} is no device's hardware address")
+        for client_id in self.client_ids:
+            if not 1 <= len(client_id) <= MAX_CLIENT_ID:
+                raise ConfigError(f"host {self.name}: a client identifier has 1 to {MAX_CLIENT_ID} bytes")
+        if not all((*self.duids, *self.hostnames)):
+            raise ConfigError(f"host {self.name}: an empty DUID or host name recognises nobody")
+        if len(self.hostname) > 255 or any(byte < 33 or byte == 127 for byte in self.hostname):
+            raise ConfigError(f"host {self.name}: its hostname has spaces or control characters, or is too long")
+
+    @property
+    def ports(self) -> list[bytes]:
+        """The lookup key (:func:`port_key`) of each pair of option 82 circuit and remote id in this reservation."""
+        if not self.circuit_ids and not self.remote_ids:
+            return []
+        return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it only gives MAC addresses an IPv4 address or a name, as most do."""
+        return not (
+            self.client_ids or self.duids or self.hostnames or self.circuit_ids or self.remote_ids or self.classes
+            or self.subnets or self.subnets6 or self.address6 is not None or self.prefix6 is not None
+            or self.profile != _NO_PROFILE
+        )  # fmt: skip
+
+    def fingerprint(self) -> bytes:
+        """Return the reservation's address and identifiers in a canonical form, for comparison between nodes."""
+        names = sorted(name.lower() for name in self.hostnames)
+        ids = (sorted(self.hardware_addresses), sorted(self.client_ids), sorted(self.duids), names, self.deny)
+        return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
+
+    @property
+    def is_by_mac_alone(self) -> bool:
+        """Whether a hardware address is all that can match this reservation."""
+        return not (self.client_ids or self.duids or self.hostnames or self.ports)
+
+    def recognises(self, identity: bytes, chaddr: bytes) -> bool:
+        """Return whether this reservation matches a client's identity (:func:`ddhcp.dhcp.identity`) and chaddr.
+
+        A host known by name or relay port cannot be identified here; the node that saw its request has done that.
+        """
+        has_identifiers = bool(self.hardware_addresses or self.client_ids or self.duids)
+        return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)
+
+    def lists(self, identity: bytes, chaddr: bytes) -> bool:
+        """Return whether a client matches one of this reservation's MACs, client identifiers or DUIDs."""
+        mac = chaddr[:_MAC_SIZE]
+        if mac in self.hardware_addresses or _ETHERNET + mac in self.client_ids:
+            return True
+        if identity[:1] != b"\0":
+            return False
+        client_id = identity[1:]
+        return client_id in self.client_ids or (client_id[:1] == b"\xff" and client_id[_DUID_AT:] in self.duids)
+
+    def _derived_name(self) -> str:
+        if self.hostname:
+            return self.hostname.decode("ascii", "backslashreplace")
+        if self.hardware_addresses:
+            return self.hardware_addresses[0].hex(":")
+        if self.address is not None:
+            return dotted(self.address)
+        return address_text(self.address6) if self.address6 is not None else str(self.prefix6 or "without name")
+
+
+def port_key(circuit_id: bytes, remote_id: bytes) -> bytes:
+    """Combine the circuit and remote id of option 82 into one identifier; b"" stands for any."""
+    return len(circuit_id).to_bytes(2, "big") + circuit_id + remote_id

@@ -1,0 +1,87 @@
+"""The subnets of both families, and pools of delegated prefixes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from ...primitives.identifiers import Address
+from ..errors import ConfigError
+from ..ipv6.prefix import BITS, Prefix, Range6
+from .network import AddressRange, Network
+from .profile import Profile
+
+
+@dataclass(frozen=True, slots=True)
+class Subnet:
+    """An IPv4 subnet whose clients are directly attached or behind relay agents.
+
+    It is selected by an interface address, by ``relays`` (giaddr), or explicitly (RFC 3527, RFC 3011). Subnets that
+    share a link are tried in order.
+
+    ``ranges``: the dynamic addresses; empty for all.
+    ``is_dynamic``: false if only reservations and class ranges are served.
+    ``routers``: option 3; never leased.
+    ``only``: the classes that get dynamic addresses; empty for all.
+    ``interface``: the client interface, if that has no address in ``network``.
+    """
+
+    network: Network
+    name: str = ""
+    ranges: tuple[AddressRange, ...] = ()
+    routers: tuple[Address, ...] = ()
+    relays: tuple[Network, ...] = ()
+    profile: Profile = field(default_factory=Profile)
+    only: tuple[str, ...] = ()
+    interface: str = ""
+    is_dynamic: bool = True
+
+    def __post_init__(self) -> None:
+        if not self.name:
+            object.__setattr__(self, "name", str(self.network))
+        _check_ranges(self)
+
+
+@dataclass(frozen=True, slots=True)
+class PrefixPool:
+    """The prefixes of ``length`` bits that are delegated from ``prefix``, to the classes in ``only`` or to all."""
+
+    prefix: Prefix
+    length: int
+    only: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if not max(1, self.prefix.length) <= self.length < BITS:
+            raise ConfigError(f"prefix pool {self.prefix} has no prefixes of length {self.length}")
+
+
+@dataclass(frozen=True, slots=True)
+class Subnet6:
+    """An IPv6 subnet. It is selected by an interface address, by a relay's link-address, or by ``relays``.
+
+    The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
+    """
+
+    network: Prefix
+    name: str = ""
+    ranges: tuple[Range6, ...] = ()
+    prefix_pools: tuple[PrefixPool, ...] = ()
+    relays: tuple[Prefix, ...] = ()
+    profile: Profile = field(default_factory=Profile)
+    only: tuple[str, ...] = ()
+    interface: str = ""
+    is_dynamic: bool = True
+
+    def __post_init__(self) -> None:
+        if not self.name:
+            object.__setattr__(self, "name", str(self.network))
+        _check_ranges(self)
+
+
+def _check_ranges(subnet: Subnet | Subnet6) -> None:
+    ranges: Sequence[AddressRange | Range6] = subnet.ranges
+    for each in ranges:
+        if each.first not in subnet.network or each.last not in subnet.network:
+            raise ConfigError(f"subnet {subnet.name}: range {each} is not inside {subnet.network}")
+    if ranges and not subnet.is_dynamic:
+        raise ConfigError(f"subnet {subnet.name}: reservations-only excludes ranges; remove one of them")
