@@ -121,18 +121,23 @@ class ProbeAddress:
 
     A reply within ``timeout_s`` is reported as :class:`~ddhcp.core.events.AddressProbed`; a timeout need not be.
     ``is_ordinary``: send an ordinary ARP request from the interface's address, which no host takes for a conflict.
+    ``mac``: send it to this device alone, instead of broadcasting it.
     """
 
     link: str
     address: Address
     timeout_s: float
     is_ordinary: bool = False
+    mac: bytes = b""
 
-    def __init__(self, link: str, address: Address, timeout_s: float, is_ordinary: bool = False) -> None:
+    def __init__(
+        self, link: str, address: Address, timeout_s: float, is_ordinary: bool = False, mac: bytes = b""
+    ) -> None:
         self.link = link
         self.address = address
         self.timeout_s = timeout_s
         self.is_ordinary = is_ordinary
+        self.mac = mac
 
 
 @dataclass(slots=True, frozen=True)

@@ -17,7 +17,7 @@ from .allocation.allocator import Allocator
 from .conflicts.detector import ConflictDetector
 from .subnets.client_policy import EXPECTED, PolicyResolver
 from .subnets.network_options import addresses_in
-from .subnets.subnet_selection import networks_of
+from .subnets.subnet_selection import UNNUMBERED, networks_of
 
 
 class ServedLinks(Component):
@@ -106,7 +106,8 @@ class ServedLinks(Component):
             scope: tuple(name for name, networks in on_links.items() if network in networks)
             for scope, network in scopes.items()
         }
-        self._conflicts.set_links(links)
+        unnumbered = [x.name for x in self._policies.links.values() if all(n >= UNNUMBERED for _, n in x.addresses)]
+        self._conflicts.set_links(links, frozenset(unnumbered))
 
     def _follow_networks(self) -> None:
         networks = self._networks()

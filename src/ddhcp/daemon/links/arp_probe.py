@@ -66,7 +66,7 @@ class ArpProber:
         self._interface = interface
         self._pending.add(effect.address, effect.timeout_s, now)
         sender = own_address_near(interface, effect.address) if effect.is_ordinary else 0
-        self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender))
+        self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender, effect.mac or _BROADCAST))
 
     def flush(self) -> list[OSError]:
         """Send the queued ARP probes and return the errors."""
@@ -101,9 +101,9 @@ def own_address_near(interface: Interface, address: int) -> int:
     return 0
 
 
-def probe_frame(mac: bytes, address: int, sender: int = 0) -> bytes:
+def probe_frame(mac: bytes, address: int, sender: int = 0, to: bytes = _BROADCAST) -> bytes:
     """Build an ARP request. Without ``sender`` it is a probe (RFC 5227 2.1.1), from which no cache learns."""
-    return _REQUEST_FRAME.pack(_BROADCAST, mac, _REQUEST_HEADER, mac, sender, address)
+    return _REQUEST_FRAME.pack(to, mac, _REQUEST_HEADER, mac, sender, address)
 
 
 def parse_sender(frame: bytes, own_mac: bytes) -> tuple[Address, bytes] | None:

@@ -159,6 +159,56 @@ def test_a_slow_arp_proxy_does_not_free_the_addresses_of_clients():
     assert not {wire.ask(discover(9 + n, o50=each)).address for n, each in enumerate(bound)} & set(bound)
 
 
+# -- a mesh --------------------------------------------------------------------------------------------------
+
+
+class CachingMesh(Segment):
+    """A link that answers ordinary ARP requests from a ``cache``, as batman-adv does."""
+
+    def __init__(self, **arguments):
+        self.cache = {}
+        super().__init__(
+            Policy(subnets=(Subnet(Network(POOL.prefix, 30)),)), pool=Pool(POOL.prefix, 30, 4), **arguments
+        )
+
+    def feed(self, event):
+        effects = super().feed(event)
+        for probe in [x for x in effects if isinstance(x, f.ProbeAddress) and x.is_ordinary]:
+            if probe.address in self.cache:
+                self.feed(e.AddressProbed(probe.link, probe.address, True, self.cache[probe.address]))
+        return effects
+
+
+@pytest.mark.parametrize("after_s", [0.01, 3, 12, 200])
+@pytest.mark.parametrize("has_left", [True, False])
+def test_a_cache_does_not_speak_for_a_client_that_has_released_its_address(after_s, has_left):
+    mesh = CachingMesh()
+    bound = mesh.lease(1)
+    mesh.cache[bound] = mac(1)
+    mesh.send(say(c.RELEASE, 1, ciaddr=bound), wait_s=0)
+    mesh.pass_time(after_s)
+    mesh.effects.clear()
+    if not has_left:  # it is back from its sleep, and someone else had sent the RELEASE
+        mesh.answers_for = {bound: mac(1)}.get
+    mesh.send(discover(2), wait_s=1)
+    mesh.send(request(2, o50=bound, o54=SERVER))
+    probes = [x for x in mesh.effects if isinstance(x, f.ProbeAddress)]
+    assert (mesh.why(2)[0] == "granted") == (has_left or not probes)
+    assert all(x.is_ordinary or x.mac == mac(1) for x in probes), "the new client must not see a probe"
+
+
+def test_a_link_without_a_network_of_its_own_waits_out_each_probe():
+    """Its probes all have the form of RFC 5227."""
+    segment = Segment(link=e.ClientLink("client0", SERVER, 32, SERVER_MAC))
+    segment.pass_time(60)
+    segment.effects.clear()
+    assert segment.send(discover(1), wait_s=BROADCAST_DELAY_S - 0.01) == []
+    segment.pass_time(0.02)
+    probes = [x for x in segment.effects if isinstance(x, f.ProbeAddress)]
+    assert segment.replies[-1].address in [x.address for x in probes]
+    assert not any(x.is_ordinary for x in probes)
+
+
 # -- behind a relay ------------------------------------------------------------------------------------------
 
 

@@ -11,6 +11,7 @@ from ...events import AddressProbed
 from ...policy import Probe
 from ...safeguards import Safeguard
 from ...state.component import Component, State
+from ...state.lease import ASSIGNED
 from ...state.limits import remember
 from ...state.timers import Timers
 from ..exchange import Exchange
@@ -58,6 +59,7 @@ class ArpProbes(Component):
         self._in_progress: dict[Address, _Probe] = {}
         self._timeouts: Timers[Address] = Timers()
         self._results: OrderedDict[Address, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
+        self._last_clients: OrderedDict[Address, bytes] = OrderedDict()  # for whom a cache may answer the latest probe
         self.links: dict[ScopeNumber, tuple[str, ...]] = {}
         self.configure()
 
@@ -125,6 +127,11 @@ class ArpProbes(Component):
         """Probe an address for which no client waits. ``is_idle``: no client caused this."""
         (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).listener = listener
 
+    def can_recheck(self, scope: ScopeNumber) -> bool:
+        """Return whether an address can be asked for while it is offered, without alarming its client."""
+        unnumbered = self.sender.unnumbered
+        return not unnumbered or unnumbered.isdisjoint(self.links.get(scope, ()))
+
     def recheck(self, address: Address, scope: ScopeNumber, now: float) -> None:
         """Ask for an address without waiting, so that any answer is a late one."""
         self._enqueue(address, scope, is_idle=False)
@@ -143,6 +150,11 @@ class ArpProbes(Component):
     def _enqueue(self, address: Address, scope: ScopeNumber, *, is_idle: bool) -> int:
         self._context.count("dhcp.probes")
         links = self.links.get(scope) or (ROUTED,)
+        former = self._leases.last_client(address) or self._leases.at(address)
+        if former is not None and former.state not in ASSIGNED and not is_idle and self.can_recheck(scope):
+            remember(self._last_clients, address, former.chaddr, MAX_PROBES)
+        elif address in self._last_clients:
+            del self._last_clients[address]
         for link in links:
             self.sender.add(link, address, is_idle=is_idle)
         return len(links)
@@ -170,7 +182,7 @@ class ArpProbes(Component):
         if event.in_use and event.link != ROUTED:
             is_void = self._proxy_arp.is_answer_void(event, now, self.sender)
             self._send(now)
-            if is_void:
+            if is_void or self._asks_again(event, now):
                 return False
         if event.address in self._in_progress:
             self._timeouts.cancel(event.address)
@@ -179,6 +191,23 @@ class ArpProbes(Component):
         if event.in_use and event.address in self._results:
             self.note(event.address, event.mac, now)
         return event.in_use
+
+    def _asks_again(self, answer: AddressProbed, now: float) -> bool:
+        """Ask the last client of an address itself, if the answer is in its name. Returns whether it is.
+
+        batman-adv's distributed ARP table answers ordinary requests for five minutes after a client has left.
+        """
+        chaddr = self._last_clients.get(answer.address)
+        if chaddr is None or not chaddr.startswith(answer.mac):
+            return False
+        del self._last_clients[answer.address]
+        self.sender.ask_device(answer.link, answer.address, answer.mac)
+        pending = self._in_progress.get(answer.address)
+        if pending is not None:
+            pending.unsent += 1
+            self._timeouts.cancel(answer.address)
+        self._send(now)
+        return True
 
     def _finish(self, address: Address, responder: bytes, now: float) -> None:
         pending = self._in_progress[address]

@@ -39,8 +39,9 @@ class ConflictDetector(Component):
         self._probes.configure()
         self._probed.configure()
 
-    def set_links(self, links: dict[ScopeNumber, tuple[str, ...]]) -> None:
-        """Set the client links on which each scope is probed by ARP."""
+    def set_links(self, links: dict[ScopeNumber, tuple[str, ...]], unnumbered: frozenset[str]) -> None:
+        """Set the client links on which each scope is probed by ARP, and those without a network of their own."""
+        self._probes.sender.unnumbered = unnumbered
         self._probes.links = links
 
     # --- before an offer ------------------------------------------------------------------------

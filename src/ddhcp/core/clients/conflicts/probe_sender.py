@@ -21,10 +21,14 @@ BATCH_GAP_S: Final = 0.008
 
 
 class ProbeSender(Component):
-    """Sends probes in order and within the configured rate, which holds for any second and all links together."""
+    """Sends probes in order and within the configured rate, which holds for any second and all links together.
+
+    ``unnumbered``: the links without an address of their own from which to send an ordinary ARP request.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
+        self.unnumbered: frozenset[str] = frozenset()
         self._queue: deque[ProbeAddress] = deque()
         self._batch_ends_at = self._idle_at = -math.inf
         self._left = 0  # probes that the current batch still has room for
@@ -62,10 +66,14 @@ class ProbeSender(Component):
     def add(self, link: str, address: Address, *, is_idle: bool = False) -> None:
         """Queue a probe for :meth:`send`.
 
-        Only an idle one has the form of RFC 5227. Any other is for an address that a client may have by the time an
-        access point passes the broadcast on, and the client would take that form for a conflict (RFC 5227 2.1.1).
+        Given a choice, only an idle one has the form of RFC 5227. Any other is for an address that a client may have by
+        the time an access point passes the broadcast on. The client would take that form for a conflict (2.1.1).
         """
-        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle))
+        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle and link not in self.unnumbered))
+
+    def ask_device(self, link: str, address: Address, mac: bytes) -> None:
+        """Queue a probe that only the device ``mac`` can answer: a cache ignores the form of RFC 5227."""
+        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, False, mac))
 
     def deadline(self) -> float:
         """Return when the next queued probe may leave, infinity if there is none."""

@@ -97,7 +97,10 @@ class ProbedAddresses(Component):
             self._leases.make_unknown(address, stock.known)
             former = self._leases.at(address)  # a lease since the probe voids its result
             if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
-                if now - probed_at > FRESH_S and self._arp_probes.sender.room(now):
+                is_stale = now - probed_at > FRESH_S
+                if is_stale and not self._arp_probes.can_recheck(scope):
+                    return address  # the client waits for another probe
+                if is_stale and self._arp_probes.sender.room(now):
                     # A host may have been switched on since. Its answer normally arrives before the client's REQUEST.
                     stock.credit -= 1
                     self._arp_probes.recheck(address, scope, now)
