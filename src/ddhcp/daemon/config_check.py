@@ -26,7 +26,7 @@ from .http.access import READ_ACCESS_HINT, is_private, load_tls
 from .http.service import require_libraries
 from .http.tokens import read_tokens
 from .links.client_link import client_link
-from .links.families import awaits_ipv6_subnet
+from .links.families import as_served, awaits_ipv6_subnet
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface
 from .names.config import names_config
@@ -144,6 +144,8 @@ def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem
             continue
         elif interface.ipv4 is not None:
             found.append(interface)
+            continue
+        elif as_served(settings, interface) is not interface:
             continue
         elif awaits_ipv6_subnet(settings, interface):
             reason = "has no IPv4 address, so it gets DHCPv6 only, once the shared configuration has its subnet"

@@ -186,6 +186,7 @@ def node_config(
             spare_leases=settings[schema.SPARE_LEASES],
             needless_timeout_s=settings[schema.NEEDLESS_TIMEOUT],
             learning_phase=settings[schema.LEARNING_PHASE] and not settings[schema.REGISTRY_ENDPOINTS],
+            lone_start_s=settings[schema.TENTATIVE_TIMEOUT] if settings.is_given(schema.TENTATIVE_TIMEOUT) else 0.0,
             has_registry=bool(settings[schema.REGISTRY_ENDPOINTS]),
             prefer_availability=settings[schema.PREFER_AVAILABILITY],
             max_new_blocks_per_min=settings[schema.MAX_NEW_BLOCKS],
@@ -204,6 +205,11 @@ def node_config(
         raise StartError(str(error)) from None
 
 
+def for_mesh(config: NodeConfig) -> NodeConfig:
+    """Make a node listen as long as ddhcpd would: batman-adv has a carrier long before it has routes."""
+    return replace(config, lone_start_s=config.block_timeout_s)
+
+
 @dataclass(frozen=True, slots=True)
 class NetworkMismatch:
     """A mismatch between a client interface's network and the pool, as a log event and a message."""
@@ -218,7 +224,7 @@ def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interfa
     policy, found = config.policy, []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     for interface in clients:
-        if interface.ipv4 is None or policy.serves_links or _has_subnet(interface, policy):
+        if interface.ipv4 is None or interface.is_borrowed or policy.serves_links or _has_subnet(interface, policy):
             continue
         networks = _link_networks([interface])
         network = next(filter(pool.overlaps, networks), networks[0])

@@ -32,11 +32,11 @@ from .api.request_queue import RequestQueue
 from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
-from .core_config import network_mismatches, network_warnings
+from .core_config import for_mesh, network_mismatches, network_warnings
 from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
-from .links.families import is_ipv6_only
+from .links.families import as_served, is_ipv6_only
 from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
 from .links.peer_links import PeerLinks
@@ -134,6 +134,7 @@ class Loop:
         self._peers = PeerLinks(
             self._selector, log, self._counters, feed, interface=server_interface, registry=registry,
             routed_port=routed_port, run_in_thread=tasks.run,
+            on_mesh=lambda now: feed(e.Reconfigure(for_mesh(node.config)), now),
         )  # fmt: skip
         self._peers.name_peers(config.effective.settings[schema.PEERS], boot_time())
         self._links: Links = Links(
@@ -142,6 +143,7 @@ class Loop:
             on_network=self._on_network, policy=lambda: node.config.policy,
             lacks_policy=lambda interface: lacks_policy(config.effective, interface),
             is_ipv6_only=lambda name, has_ipv4: is_ipv6_only(config.effective.settings, name, has_ipv4),
+            as_served=lambda interface: as_served(config.effective.settings, interface),
         )  # fmt: skip
         self._effect_runner.transmit = self._links.send  # saves a call for each datagram
         self._reloads = ReloadRunner(
@@ -538,7 +540,7 @@ class Loop:
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         if config.options != self._node.config.options:
             self.report_option_sources(settings)
-        self._effect_runner.feed(e.Reconfigure(config), now)
+        self._effect_runner.feed(e.Reconfigure(for_mesh(config) if self._peers.is_mesh else config), now)
         self._recorder.set_retention(settings[schema.HISTORY], now)
         self.warn_about_networks(settings)
         self._configure_names(settings)

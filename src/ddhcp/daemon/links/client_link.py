@@ -120,6 +120,11 @@ class ClientSockets:
         if effect.mac is not None:
             self._send_frame(effect.payload, effect.mac, effect.source, effect.address, effect.port)
             return
+        if self.interface.is_borrowed and effect.port == constants.CLIENT_PORT:
+            # The kernel's ARP request would make the client take this interface's MAC address for its router's.
+            mac = effect.payload[28:34] if effect.payload[1:3] == _ETHERNET else constants.BROADCAST_MAC
+            self._send_frame(effect.payload, mac, effect.source, effect.address, effect.port)
+            return
         if effect.source != self._source:
             source = effect.source.to_bytes(4, "big")
             self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, 0, source, bytes(4)))

@@ -1,9 +1,26 @@
-"""Decide whether a client interface is meant for DHCPv6 alone."""
+"""Decide how a client interface is served: with DHCPv6 alone, or with DHCPv4 although it has no IPv4 address."""
 
 from __future__ import annotations
 
-from ...settings import Settings, schema
+from dataclasses import replace
+
+from ...dhcp.constants import OPT_SERVER_ID
+from ...primitives.identifiers import Address
+from ...settings import Settings, dhcp, schema
 from .interfaces import Interface
+
+
+def as_served(settings: Settings, interface: Interface | None) -> Interface | None:
+    """Give the only client interface the server identifier as its address, if it has none. ddhcpd serves that way.
+
+    Among several interfaces, the address is what tells their subnets apart.
+    """
+    if interface is None or interface.ipv4 is not None or schema.ipv4_interfaces(settings) != (interface.name,):
+        return interface
+    identifier = settings[dhcp.GLOBAL_OPTIONS].get(OPT_SERVER_ID)
+    if not identifier or not schema.has_ipv4_pool(settings):
+        return interface
+    return replace(interface, ipv4=(Address(int.from_bytes(identifier, "big")), 32), is_borrowed=True)
 
 
 def is_ipv6_only(settings: Settings, name: str, has_ipv4: bool) -> bool:

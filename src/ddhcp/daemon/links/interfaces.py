@@ -61,6 +61,7 @@ class Interface:
     The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. ``link_locals``:
     the usable IPv6 link-local addresses (16 bytes). ``link_local``: the interface's own among them, once it is usable.
     ``ipv6``: its other IPv6 addresses with their prefix lengths, also tentative ones, but no temporary ones.
+    ``is_borrowed``: it has no IPv4 address, and ``ipv4`` is the configured server identifier.
     """
 
     name: str
@@ -74,6 +75,7 @@ class Interface:
     parent: int = 0  # of a macvlan or ipvlan device: the index of the interface whose link it shares
     link_locals: tuple[bytes, ...] = ()
     ipv6: tuple[tuple[int, int], ...] = ()
+    is_borrowed: bool = False
 
 
 def get_interface(name: str) -> Interface | None:

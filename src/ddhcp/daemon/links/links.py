@@ -25,6 +25,7 @@ from .icmp_probe import IcmpProber
 from .intake import Intake
 from .interfaces import ChangeMonitor, Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
+from .next_node import NextNode
 from .peer_links import PeerLinks
 from .receive_queue import ReceiveQueue
 from .routed_replies import RoutedReplies
@@ -54,6 +55,7 @@ class Links:
     existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
     change. ``policy()``: the policy in force. ``lacks_policy(interface)``: whether it must not be served yet.
     ``is_ipv6_only(name, has_ipv4)``: whether an interface is meant for DHCPv6 alone.
+    ``as_served(interface)``: the interface with the IPv4 address to serve it from.
     ``prefix_routes``: told about the interfaces, if set.
     """
 
@@ -72,7 +74,10 @@ class Links:
         policy: Callable[[], Policy] = Policy,
         lacks_policy: Callable[[Interface], bool] = lambda interface: False,
         is_ipv6_only: Callable[[str, bool], bool] = lambda name, has_ipv4: False,
+        as_served: Callable[[Interface | None], Interface | None] = lambda interface: interface,
     ) -> None:
+        self._as_served = as_served
+        self._next_node = NextNode(selector, feed, counters)
         self._lacks_policy = lacks_policy
         self._is_ipv6_only = is_ipv6_only
         self._policy = policy
@@ -221,6 +226,7 @@ class Links:
         if self._links6 is not None:
             self._links6.close()
         self.peers.close()
+        self._next_node.close()
         for sockets in list(self._clients.values()):
             self._close_client(sockets)
         self._unwatch(self._monitor.fileno())
@@ -317,6 +323,7 @@ class Links:
     def _on_change(self, now: float) -> None:
         deleted = self._monitor.drain()
         self.peers.on_deleted(deleted, now)
+        self._next_node.on_deleted(deleted)
         if self._links6 is not None:
             self._links6.on_deleted(deleted, now)
         for sockets in list(self._clients.values()):
@@ -330,7 +337,8 @@ class Links:
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
         are_up = [self.peers.refresh(now)]
         interfaces = {name: get_interface(name) for name in self.client_names}
-        are_up += [self._refresh_client(name, interface, now) for name, interface in interfaces.items()]
+        are_up += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
+        self._next_node.follow([sockets.interface for sockets in self._clients.values()])
         are_up.append(self._refresh_dhcp6(interfaces, now))
         if self.prefix_routes is not None:
             self.prefix_routes.follow([each for each in interfaces.values() if each is not None], now)

@@ -29,6 +29,7 @@ from .named_peers import NamedPeers, RunInThread
 from .routed_link import RoutedLink, interface_for_address
 from .routed_port import RoutedPort, describe_port_error
 from .server_link import ServerLink
+from .stacking import is_on_batman
 
 _MAC_BYTES: Final = 6
 
@@ -60,6 +61,7 @@ class PeerLinks:
 
     With a ``registry``, peers use its routed unicast instead of the server interface. ``routed_port``: 0 for none.
     ``stored``: this node's row of the store, to be set before the first :meth:`refresh`.
+    ``is_mesh``: the server interface has been seen on batman-adv. ``on_mesh(now)`` is called when that happens.
     """
 
     def __init__(
@@ -73,7 +75,10 @@ class PeerLinks:
         registry: RegistryChannel | None,
         routed_port: int,
         run_in_thread: RunInThread,
+        on_mesh: Callable[[float], None] = lambda now: None,
     ) -> None:
+        self.is_mesh = False
+        self._on_mesh = on_mesh
         self._selector = selector
         self._log = log
         self._counters = counters
@@ -241,6 +246,9 @@ class PeerLinks:
             self._refresh_at = self._named.awaited_until()  # the node would begin to claim as if it were alone
             return True
         interface, fault = self._find_interface()
+        if interface is not None and self._registry is None and not self.is_mesh and is_on_batman(interface.index):
+            self.is_mesh = True
+            self._on_mesh(now)
         if interface is not None and not fault:
             fault = self._use(interface, now)
         if fault:

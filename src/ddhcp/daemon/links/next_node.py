@@ -1,0 +1,73 @@
+"""Receive the unicasts to a server identifier that is not on the client bridge, but on a veth device plugged into it.
+
+Gluon has its next-node address there. Without this, renewals would go unanswered until clients rebind, and releases
+would be lost.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import selectors
+from collections.abc import Callable, MutableMapping, Sequence
+
+from ...core.events import Event
+from .client_link import ClientSockets
+from .interfaces import Interface, interfaces_with_ipv4
+from .stacking import plugged_into
+
+
+class NextNode:
+    """Listens on that device, and passes its unicasts to ``feed`` as if they had arrived on the bridge."""
+
+    def __init__(
+        self,
+        selector: selectors.BaseSelector,
+        feed: Callable[[Event, float], None],
+        counters: MutableMapping[str, int],
+    ) -> None:
+        self._selector = selector
+        self._feed = feed
+        self._counters = counters
+        self._sockets: ClientSockets | None = None
+        self._bridge = ""
+        self._address = 0
+
+    def follow(self, served: Sequence[Interface]) -> None:
+        """Open or close the socket to match the client interfaces that are served. Raises OSError."""
+        device = None
+        for bridge in served:
+            if bridge.is_borrowed and bridge.ipv4 is not None:
+                self._bridge, self._address = bridge.name, bridge.ipv4[0]
+                device = next(filter(self._has_address, interfaces_with_ipv4(plugged_into(bridge.index))), None)
+        if self._sockets is not None and (device is None or device.index != self._sockets.interface.index):
+            self.close()
+        if self._sockets is None and device is not None:
+            with contextlib.suppress(OSError):  # clients still rebind by broadcast
+                self._sockets = ClientSockets(device)
+                self._selector.register(self._sockets.udp.fileno(), selectors.EVENT_READ, self._receive)
+
+    def _has_address(self, device: Interface) -> bool:
+        return any(address == self._address for address, _ in filter(None, (device.ipv4, *device.more_ipv4)))
+
+    def on_deleted(self, indices: set[int] | None) -> None:
+        """Close the socket if its device is among the deleted links. None: any link may be."""
+        if self._sockets is not None and (indices is None or self._sockets.interface.index in indices):
+            self.close()
+
+    def _receive(self, now: float) -> None:
+        try:
+            events = self._sockets.receive() if self._sockets is not None else []
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return
+        for event in events:
+            if event.destination == self._address:  # a broadcast arrives on the bridge as well
+                event.link = self._bridge
+                self._feed(event, now)
+
+    def close(self) -> None:
+        """Close the socket, if it is open."""
+        if self._sockets is not None:
+            self._selector.unregister(self._sockets.udp.fileno())
+            self._sockets.close()
+            self._sockets = None

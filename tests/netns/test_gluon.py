@@ -1,0 +1,82 @@
+"""A client bridge without an IPv4 address, as on Gluon; tests/emulated has the same with batman-adv."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.programs import UDHCPC
+from ddhcp.testbed.waiting import wait_until
+
+pytestmark = pytest.mark.netns
+
+PATIENCE_S = 60
+FLAGS = ("-c", "br-client", "-i", "server0", "-L", "-t", "2", "-b", "2", "-N", "10.0.4.0/22", "--store", "memory")
+SITE = ("-o", "54:4:10.0.0.1", "-o", "1:4:255.255.240.0")
+BRIDGE = """
+ip address flush dev client0
+ip link add br-client up type bridge
+ip link set client0 master br-client
+"""
+NEXT_NODE_MAC = "16:41:95:40:f7:dc"
+NEXT_NODE = f"""
+ip link add local-node address {NEXT_NODE_MAC} up type veth peer name local-port
+ip link set local-port master br-client up
+ip address add 10.0.0.1/20 dev local-node
+echo 1 >/proc/sys/net/ipv4/conf/br-client/arp_ignore
+"""
+
+
+def run(namespace, script):
+    with kernel.entered(namespace):
+        return subprocess.run(["sh", "-ec", script], check=True, capture_output=True, text=True).stdout
+
+
+def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh):
+    mesh = make_mesh(1)
+    run(mesh.network.require_realm(0), BRIDGE + NEXT_NODE)
+    node = mesh.start(0, *FLAGS, *SITE)
+    client = mesh.join(0, UDHCPC)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
+    assert address.startswith(("10.0.4.", "10.0.5.", "10.0.6.", "10.0.7."))
+    assert mesh.event(client).server == "10.0.0.1"
+
+    capture, seen = mesh.capture_at_client(client), len(mesh.clients.events(client))
+    mesh.clients.renew(client)
+    assert mesh.wait_for_event(client, ["RENEW"], PATIENCE_S, seen).address == address
+    requests = [x for x in capture.frames() if x[12:14] == b"\x08\x00" and x[36:38] == b"\0\x43"]
+    capture.close()
+    assert {x[:6].hex(":") for x in requests} == {NEXT_NODE_MAC}, "it did not have to rebind"
+    assert NEXT_NODE_MAC in run(mesh.clients.namespace(client), "ip neighbour show 10.0.0.1")
+
+    mesh.clients.release(client)
+    wait_until(lambda: node.leased() == 0, PATIENCE_S, "the release")
+    assert "pool-elsewhere" not in node.read_log()
+
+
+def test_the_server_identifier_need_not_be_on_this_host(make_mesh):
+    mesh = make_mesh(1)
+    run(mesh.network.require_realm(0), BRIDGE)
+    mesh.start(0, *FLAGS, *SITE)
+    client = mesh.join(0, UDHCPC)
+    address = mesh.wait_for_lease(client, PATIENCE_S)
+    seen = len(mesh.clients.events(client))
+    for _ in range(2):  # the second signal makes it rebind
+        log = mesh.clients.directory(client) / "log"
+        before = log.stat().st_size
+        mesh.clients.renew(client)
+        wait_until(lambda: log.stat().st_size > before, PATIENCE_S, "the request")  # noqa: B023
+    assert mesh.wait_for_lease(client, PATIENCE_S, seen) == address
+
+
+@pytest.mark.parametrize("more", [(), (*SITE, "-c", "lo")], ids=["no identifier", "several interfaces"])
+def test_otherwise_the_interface_waits_for_an_address(make_mesh, more):
+    mesh = make_mesh(1)
+    run(mesh.network.require_realm(0), BRIDGE)
+    node = mesh.start(0, *FLAGS, *more)
+    waits = 'client-link-down interface=br-client because="it has no IPv4 address'
+    wait_until(lambda: waits in node.read_log(), PATIENCE_S, "the warning")
+    run(mesh.network.require_realm(0), f"ip address add {layout.GATEWAY}/20 dev br-client")
+    wait_until(lambda: "client-link-up interface=br-client" in node.read_log(), PATIENCE_S, "the link")
