@@ -8,7 +8,7 @@ import io
 import pytest
 
 from ddhcp.ctl.connection import CtlError
-from ddhcp.ctl.spreadsheet import MAX_ROWS, read_reservations, write
+from ddhcp.ctl.spreadsheet import MAX_ROWS, read_reservations, write, write_leases
 from ddhcp.daemon.shared_config.records import MAX_ENTRIES
 
 MAC, ADDRESS = "02:00:5e:10:00:01", "192.168.100.200"
@@ -39,7 +39,6 @@ def test_common_layouts_are_read(text: str, encoding: str) -> None:
         (f"Title\n\nmac;ip\n2,00E+11;10.0.0.1\n{MAC};10.0.0.300", "row 4: .*MAC.*\n.*row 5: .*IPv4"),
         (f"02:00:5e,10.0.0.1\n{MAC},10.0.0.2", "row 1: .*MAC"),
         (f"{MAC},10.0.0.1\n02:00:5e:10:00:02,10.0.0.1", "row 2: .* also in row 1"),
-        (f"mac,name\n{MAC},two words", "row 2: .*host name"),
         (f'mac,ip,notes\n{MAC},10.0.0.1,"open\n02:00:5e:10:00:02,10.0.0.2,', "row 2: .*quote"),
         ("PK\3\4", "save it as CSV"),
         ("", "no column"),
@@ -61,6 +60,22 @@ def test_bad_rows_are_named(text: str, message: str) -> None:
 )
 def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> None:
     assert read_reservations(text.encode(), "f.csv").ignored_columns == ignored
+
+
+@pytest.mark.parametrize("name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b"])
+def test_an_exported_name_that_is_no_host_name_returns_as_the_label(name: str) -> None:
+    file = io.StringIO()
+    write_leases(file, [{"address": ADDRESS, "mac": MAC, "hostname": name, "state": "leased", "expires_in_s": 9}])
+    (host,) = read_reservations(file.getvalue().encode(), "f.csv").hosts
+    assert (host["name"], host["label"]) == ("", name)
+
+
+def test_an_export_of_leases_gives_each_device_its_present_address() -> None:
+    other, file = "02:00:5e:10:00:02", io.StringIO()
+    leases = [(1, MAC, "expired"), (2, MAC, "leased"), (3, MAC, "declined"), (4, other, "released")]
+    write_leases(file, ({"address": f"10.0.0.{n}", "mac": x, "state": y, "expires_in_s": 0} for n, x, y in leases))
+    hosts = read_reservations(file.getvalue().encode(), "f.csv").hosts
+    assert [(host["mac"], host["address"]) for host in hosts] == [(MAC, "10.0.0.2"), (other, "10.0.0.4")]
 
 
 def test_too_many_rows_are_refused_before_they_are_checked() -> None:

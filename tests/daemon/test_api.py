@@ -66,7 +66,7 @@ class Host:
     def drain(self) -> None:
         self.drained = True
 
-    def reload(self) -> Answer:
+    def reload(self, *, dry_run: bool = False) -> Answer:
         return {"changed": []}
 
     def ask(self, command: str, **arguments: object) -> Answer:

@@ -220,7 +220,7 @@ def test_bad_bodies(server: HttpServer, body: bytes) -> None:
     assert act(server, "/api/v1/options/6", "PUT", body)[0] == 400
 
 
-@pytest.mark.parametrize(("query", "body"), [("?dry_run=true", b""), ("", b'{"dryrun": true}')])
+@pytest.mark.parametrize(("query", "body"), [("?dry-run=true", b""), ("", b'{"dryrun": true}')])
 def test_a_misspelled_dry_run_is_rejected(server: HttpServer, query: str, body: bytes) -> None:
     status, answer, _ = act(server, f"/api/v1/config/rollback{query}", "POST", body)
     assert (status, answer["error"]["text"].split()[0]) == (400, "unknown")

@@ -102,7 +102,7 @@ class Daemon:
     def drain(self) -> None:
         """Ignore the command, so that the test daemon keeps running."""
 
-    def reload(self) -> Answer:
+    def reload(self, *, dry_run: bool = False) -> Answer:
         return {"changed": []}
 
     def close(self) -> None:

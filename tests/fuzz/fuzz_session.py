@@ -301,7 +301,7 @@ class Session:
     def drain(self) -> None:
         pass
 
-    def reload(self) -> dict[str, object]:
+    def reload(self, *, dry_run: bool = False) -> dict[str, object]:
         return {}
 
     # --- timers, effects and invariants ---

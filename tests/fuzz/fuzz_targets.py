@@ -172,7 +172,7 @@ class ControlTarget:
         )
         self._operator = ControlHandler(
             segment.node, log, _Links(), effect_runner=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
-            hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda: {},
+            hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda _: {},
             history=lambda arguments: {}, config=config_manager(segment.node, segment.feed),
         )  # fmt: skip
 

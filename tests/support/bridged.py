@@ -51,7 +51,7 @@ class BridgedNode:
     def drain(self) -> None:
         self.drained.set()
 
-    def reload(self) -> Answer:
+    def reload(self, *, dry_run: bool = False) -> Answer:
         raise ValueError("there is no configuration file")
 
     def close(self) -> None:

@@ -20,7 +20,7 @@ Row = dict[str, Any]
 
 MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 
-_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
+_SEARCHED = ("address", "hostname", "label", "mac", "maker", "node", "at", "lessor")
 _SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
 _KEPT = "over, but no other client gets the address until the replicas agree"
 FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers
@@ -40,7 +40,7 @@ def address_order(row: Row) -> int:
 # Sort keys by column. Rows without a value come last in both directions.
 COLUMNS: dict[str, Callable[[Row], object]] = {
     "address": address_order,
-    "name": _text("hostname"),
+    "name": lambda row: (row.get("label") or row["hostname"] or "").lower() or None,
     "mac": _text("mac"),
     "maker": _text("maker"),
     "state": _text("state"),

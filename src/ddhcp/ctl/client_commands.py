@@ -1,4 +1,4 @@
-"""The subcommands ``ddhcpctl reserve``, ``deny``, ``release`` and ``history``, which act on all nodes."""
+"""The subcommands ``ddhcpctl reserve``, ``label``, ``deny``, ``release`` and ``history``, which act on all nodes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import contextlib
 import sys
 
 from ..console.durations import duration
-from .change_report import confirmations, print_lines
+from .change_report import confirmations, difference, print_lines
 from .client_lookup import ClientLookup
 from .config_commands import change, read_input
 from .connection import CtlError
@@ -16,16 +16,36 @@ from .lease_commands import show, warn_missing
 
 
 def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
-    if not options.json:
+    if options.json:
+        return reply
+    if options.dry_run:
+        would = difference(reply, None) if reply.get("changes") else (f"Without --dry-run: {x}" for x in lines[:1])
+        print_lines(*would, "Dry run: nothing was changed.")
+    else:
         print_lines(*lines, *confirmations(reply))
     return reply
 
 
+def _ask(daemon: Daemon, options: argparse.Namespace, command: str, /, **arguments: object) -> Object:
+    return daemon.ask(command, dry_run=options.dry_run or None, **arguments)
+
+
+def _settings(options: argparse.Namespace) -> Object:
+    """Return the arguments of ``reserve-host`` that the flags give besides an address."""
+    given = {name: getattr(options, name) for name in ("name", "label", "boot_file", "next_server", "server_name")}
+    if options.classes is not None:
+        given["classes"] = [name.strip() for each in options.classes for name in each.split(",") if name.strip()]
+    if not all("=" in each for each in options.option):
+        raise CtlError("write --option NAME=VALUE, for example --option dns-servers=10.0.0.53")
+    changed = dict.fromkeys(options.unset_option) | dict(each.split("=", 1) for each in options.option)
+    return {name: value for name, value in (given | {"set_options": changed or None}).items() if value is not None}
+
+
 def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     """List, import, add or remove reservations, or exclude an address from allocation."""
-    has_details = options.address is not None or options.name is not None
-    if options.dry_run and options.file is None:
-        raise CtlError("--dry-run needs --import FILE")
+    has_details = options.address is not None or bool(_settings(options))
+    if options.dry_run and options.file is None and options.subject is None:
+        raise CtlError("--dry-run needs a client, or --import FILE")
     if options.subject is None:
         if has_details or options.remove:
             raise CtlError("which address or device? for example: ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9")
@@ -36,7 +56,7 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     if options.remove:
         return _unreserve(daemon, options, client)
     if (address := client.address or client.address6) and not has_details:
-        reply = daemon.ask("reserve", address=address)
+        reply = _ask(daemon, options, "reserve", address=address)
         hint = f"To reserve it for its current client instead: ddhcpctl reserve {address} {address}"
         return _report(options, reply, f"{address} is held back on this node until it restarts", hint)
     return _reserve_host(daemon, options, client)
@@ -45,20 +65,24 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
     macs = client.devices()
     mac, address = macs[0], options.address or client.address or client.address6
-    if address is None:
+    settings = _settings(options)
+    # Settings alone leave a reserved address as it is, and reserve none for a device that has a dynamic one.
+    has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
+    if address is None and not has_settings:
         reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
         address, mac = next(iter(reserved or client.addresses_of(macs)), (None, mac))
-    if address is None and not options.name:
+    if address is None and not (options.name or has_settings):
         leased = [row["address"] for row in client.leases6 if row["state"] == "leased"]
         address = min(leased, key=lambda each: "/" in each, default=None)
-    if address is None and not options.name:
+    if address is None and not (options.name or has_settings or client.reservations):
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
-    reply = daemon.ask(
-        "reserve-host", mac=mac, address=address, name=options.name, device_name=client.name, limit=_listed(options)
-    )
-    lines = [
-        f"Reserved {' and '.join(filter(None, (address, options.name and f'the name {options.name}')))} for {mac}."
-    ]
+    reply = _ask(
+        daemon, options, "reserve-host", mac=mac, address=address, subnet=options.subnet, device_name=client.name,
+        limit=_listed(options), **settings,
+    )  # fmt: skip
+    what = " and ".join(filter(None, (address, options.name and f"the name {options.name}")))
+    lines = [f"Reserved {what} for {mac}."] if what else []
+    lines += difference(reply) if has_settings or not what else ()
     if lease := reply.get("blocked_by"):
         holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
         lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
@@ -74,9 +98,11 @@ def _listed(options: argparse.Namespace) -> int | None:
 def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
     address, held = client.address or client.address6, "held" if client.address else "held6"
     if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
-        return _report(options, daemon.ask("unreserve", address=address), f"{address} may be leased again")
+        return _report(options, _ask(daemon, options, "unreserve", address=address), f"{address} may be leased again")
     mac = client.devices(prefer_reservation=True)[0]
-    reply = daemon.ask("unreserve-host", mac=mac, address=address, limit=_listed(options))
+    reply = _ask(
+        daemon, options, "unreserve-host", mac=mac, address=address, subnet=options.subnet, limit=_listed(options)
+    )
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
 
 
@@ -99,9 +125,24 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     sheet = read_reservations(read_input(options.file), options.file)
     reply = change(daemon, options, "import-hosts", hosts=sheet.hosts)
+    if reply.get("labelled") and not options.json:
+        print_lines(f"Labels that differ: {reply['labelled']}.")
     if sheet.ignored_columns and not options.json:
-        print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. Only mac, address and name are read.")
+        print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. See: ddhcpctl reserve --help")
     return reply | {"ignored_columns": sheet.ignored_columns}
+
+
+def label(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Set or remove the label of a device."""
+    client = ClientLookup(daemon, options.subject)
+    device = client.devices()[0]
+    subnets = [row["subnets"][0] for row in client.reservations if row.get("subnets")]
+    replies = [
+        _ask(daemon, options, "reserve-host", mac=device, label=options.text, subnet=each, limit=_listed(options))
+        for each in (subnets if subnets[1:] else (None,))
+    ]
+    outcome = f"is labelled {options.text}" if options.text else "has no label"
+    return _report(options, replies[-1], f"{device} {outcome}.")
 
 
 def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -117,7 +158,8 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
         return _report(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
     macs = client.macs()
-    replies = [daemon.ask("allow" if options.remove else "deny", mac=mac, device_name=client.name) for mac in macs]
+    command = "allow" if options.remove else "deny"
+    replies = [_ask(daemon, options, command, mac=mac, device_name=client.name) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
     return _report(options, replies[-1], *(f"{mac} {outcome}." for mac in macs))
 
@@ -131,7 +173,7 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
     if len(leases) > 1:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
     ((address, holder),) = leases.items()
-    reply = daemon.ask("release", address=address, **holder)
+    reply = _ask(daemon, options, "release", address=address, **holder)
     who = reply["mac"] or reply["duid"]
     return _report(options, reply, f"{reply['released']} of {who} is released, and free once all replicas agree")
 

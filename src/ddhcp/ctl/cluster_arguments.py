@@ -14,7 +14,7 @@ _DRY_RUN_HELP = "validate and show the difference only"
 
 
 def add_client_commands(add: AddCommand) -> None:
-    """Add the subcommands ``release``, ``reserve`` and ``deny`` to ddhcpctl's argument parser."""
+    """Add the subcommands ``release``, ``reserve``, ``label`` and ``deny`` to ddhcpctl's argument parser."""
     release = add(
         "release", client_commands.release, "end a lease, as if its client had released it",
         "  ddhcpctl release 10.0.0.5\n  ddhcpctl release laptop",
@@ -26,8 +26,12 @@ def add_client_commands(add: AddCommand) -> None:
         "  ddhcpctl reserve laptop                reserve its current address\n"
         "  ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer\n"
         "  ddhcpctl reserve printer 2001:db8:1::9 also an IPv6 address or prefix\n"
+        "  ddhcpctl reserve printer 10.0.5.9 --subnet 10.0.5.0/24\n"
+        "  ddhcpctl reserve node1 --boot-file ipxe.efi --option ntp-servers=10.0.0.1\n"
         "  ddhcpctl reserve --remove printer\n"
-        "  ddhcpctl reserve --import hosts.csv    columns: mac, address, name\n"
+        "  ddhcpctl reserve --import hosts.csv    columns: mac, address, name; also\n"
+        "      label, subnet, boot-file, next-server, boot-server-name, classes,\n"
+        "      and option NAME for each option\n"
         "  ddhcpctl reserve --csv > hosts.csv\n"
         "  ddhcpctl reserve 10.0.0.5              an address alone: hold it back on\n"
         "                                         this node until it restarts\n"
@@ -36,13 +40,30 @@ def add_client_commands(add: AddCommand) -> None:
     reserve.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
     reserve.add_argument("address", nargs="?", metavar="ADDRESS", help="address to reserve (default: its current one)")
     reserve.add_argument("--name", help="host name to assign")
+    reserve.add_argument("--label", metavar="TEXT", help="free text that names the device for people")
+    reserve.add_argument("--subnet", metavar="NETWORK", help="only its reservation there; it can have one in each")
+    reserve.add_argument(
+        "--boot-file", metavar="FILE", help='file for network boot; "" removes this and the next three'
+    )
+    reserve.add_argument("--next-server", metavar="ADDRESS", help="address of the boot server")
+    reserve.add_argument("--server-name", metavar="NAME", help="host name of the boot server")
+    reserve.add_argument("--class", dest="classes", action="append", metavar="NAME", help="its classes; repeatable")
+    reserve.add_argument("--option", action="append", default=[], metavar="NAME=VALUE", help="DHCP option; repeatable")
+    reserve.add_argument("--unset-option", action="append", default=[], metavar="NAME", help="inherit it again")
     mode = reserve.add_mutually_exclusive_group()
     mode.add_argument("--remove", action="store_true", help="remove the reservation or hold")
     mode.add_argument("--import", dest="file", help="add or update reservations from CSV; - for standard input")
     mode.add_argument("--csv", action="store_true", help="print the reservations as CSV")
     reserve.add_argument("-4", dest="ipv4", action="store_true", help="with --csv: IPv4 addresses (default)")
     reserve.add_argument("-6", dest="ipv6", action="store_true", help="with --csv: IPv6 addresses and prefixes")
-    reserve.add_argument("--dry-run", action="store_true", help=f"with --import: {_DRY_RUN_HELP}")
+    label = add(
+        "label", client_commands.label, "name a device for people, on all nodes",
+        '  ddhcpctl label 10.0.0.5 "Living room TV"\n'
+        '  ddhcpctl label "living room tv" ""       remove the label\n'
+        "A label is not sent to the device or to DNS, and reserves nothing.",
+    )  # fmt: skip
+    label.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
+    label.add_argument("text", metavar="TEXT", help="up to 64 characters")
     deny = add(
         "deny", client_commands.deny, "stop serving a device on all nodes",
         "  ddhcpctl deny                 list denied devices\n"
@@ -51,6 +72,8 @@ def add_client_commands(add: AddCommand) -> None:
     )  # fmt: skip
     deny.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
     deny.add_argument("--remove", action="store_true", help="serve the device again")
+    for parser in (release, reserve, label, deny):
+        parser.add_argument("-n", "--dry-run", action="store_true", help=_DRY_RUN_HELP)
 
 
 def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> None:

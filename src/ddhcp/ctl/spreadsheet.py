@@ -15,6 +15,7 @@ from typing import Any, TextIO
 from ..console.durations import date_and_time
 from ..control_protocol.ipv6_subjects import prefix_text, read_prefix
 from ..settings.addresses import read_ipv4, read_mac
+from ..settings.options import is_option
 from ..settings.toml_syntax import decode
 from .connection import CtlError
 
@@ -22,6 +23,7 @@ MAX_ROWS = 32_768  # the entries of the shared configuration
 MAX_ERRORS = 20  # bad rows that are listed
 _MAX_HEADING = 40  # characters quoted
 _MAX_TITLE_ROWS = 100
+_MAX_LABEL = 64  # characters of a name that becomes a label
 _DELIMITERS = ",;\t|"
 # Column headings, lower-cased and without accents or punctuation. Earlier patterns win.
 _HEADINGS = {
@@ -32,11 +34,28 @@ _HEADINGS = {
         "(dns|device|client|computer|machine|pc|gerate|geraete|rechner)?name",
         "host|device|client|computer|rechner|gerat|nom|nombre|nome|naam",
     ),
+    "label": ("label|(friendly|display)name|bezeichnung|libelle",),
+    "subnet": ("subnet",),
+    "boot_file": ("boot(file)?(file)?name|bootfile",),
+    "next_server": ("nextserver|bootserver",),
+    "server_name": ("bootservername",),
+    "classes": ("(client)?classes",),
 }
+# The further columns of an export, each only if a host has a value for it.
+_DETAILS = {
+    "label": "label", "subnet": "subnet", "boot_file": "boot-file", "next_server": "next-server",
+    "server_name": "boot-server-name", "classes": "classes",
+}  # fmt: skip
+_OPTION = "option "  # with an option's name, the heading of its column
+_SUPPRESSED = "(none)"  # an option that the host does not inherit; an empty cell changes nothing
+_ENDED = ("released", "expired", "kept")  # states in an export of leases
+_LEASE_HEADINGS = ("address", "mac", "name", "state", "node", "vendor", "expires")
+_UNUSED = ("declined", "offered")
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # A program that splits at another delimiter than ours starts a new cell there.
 _FORMULA = re.compile(f'(^|[{_DELIMITERS}])(?=[\\s"]*[{re.escape(_FORMULA_START)}])')
+_ESCAPE = re.compile(f"([{_DELIMITERS}])'(?=[\\s\"]*[{re.escape(_FORMULA_START)}])")
 
 Row = tuple[int, list[str]]  # its number in the spreadsheet, and its cells
 
@@ -45,37 +64,54 @@ Row = tuple[int, list[str]]  # its number in the spreadsheet, and its cells
 class Sheet:
     """The reservations in a CSV file, and the headings of the columns with content that was not read."""
 
-    hosts: list[dict[str, str]]
+    hosts: list[dict[str, Any]]
     ignored_columns: list[str]
 
 
 @dataclass(frozen=True, slots=True)
 class _Layout:
-    columns: dict[str, int]  # the position of "mac", "address" and "name"
+    columns: dict[str, int]  # the position of each field and option
     headings: list[str]
     first_row: int  # the number of the first data row
 
 
 def read_reservations(data: bytes, source: str) -> Sheet:
-    """Parse CSV rows of MAC address, IP address and host name. Raises :class:`CtlError` naming the bad rows."""
+    """Parse CSV rows of MAC address, IP address, name and more. Raises :class:`CtlError` naming the bad rows."""
     layout, rows = _find_table(_text(data, source), source)
     columns = layout.columns
     hosts, errors = [], []
     first_use: dict[str, int] = {}
-    for number, cells in rows:
+    for number, cells in _current(layout, rows):
         fields = {name: cells[at] if at < len(cells) else "" for name, at in columns.items()}
         if not any(fields.values()):
             continue
         try:
-            host = _host(**fields)
+            host = _host(fields)
             if host["address"] and (other := first_use.setdefault(host["address"], number)) != number:
                 raise ValueError(f"{host['address']} is also in row {other}")
-            hosts.append(host | {"label": f"row {number}"})
+            hosts.append(host | {"place": f"row {number}"})
         except ValueError as error:
             errors.append(f"{source}: row {number}: {error}")
     if errors:
         raise CtlError("\n".join((*errors[:MAX_ERRORS], f"nothing was imported; bad rows: {len(errors)}")))
     return Sheet(hosts, _ignored_columns(layout, rows))
+
+
+def _current(layout: _Layout, rows: list[Row]) -> list[Row]:
+    """Of an export of leases, keep the running ones, and the last ended one of each device that has no other."""
+    if tuple(layout.headings[: len(_LEASE_HEADINGS)]) != _LEASE_HEADINGS:
+        return rows
+    running: list[Row] = []
+    ended: dict[tuple[str, bool], Row] = {}
+    served = set()
+    for row in rows:
+        address, mac, _, state = (*row[1], "", "", "")[:4]
+        if state in _ENDED:
+            ended[mac, ":" in address] = row
+        elif state not in _UNUSED and (mac or ":" not in address):  # a DHCPv6 client's MAC address may be unknown
+            running.append(row)
+            served.add((mac, ":" in address))
+    return sorted((*running, *(row for device, row in ended.items() if device[0] and device not in served)))
 
 
 def _ignored_columns(layout: _Layout, rows: list[Row]) -> list[str]:
@@ -100,7 +136,7 @@ def _rows(text: str, delimiter: str, source: str) -> Iterator[Row]:
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
     try:
         for number, cells in enumerate(reader, 1):
-            if any(cells) and any(stripped := [cell.strip().removeprefix("'") for cell in cells]):
+            if any(cells) and any(stripped := [_unescape_formula(cell.strip()) for cell in cells]):
                 yield number, stripped
     except csv.Error as error:
         raise CtlError(f"{source}: line {reader.line_num}: {error}; is a quote missing?") from None
@@ -153,6 +189,9 @@ def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
             for at, heading in enumerate(headings):
                 if re.fullmatch(pattern, heading):
                     columns.setdefault(name, at)
+    for at, cell in enumerate(cells):
+        if (found := re.fullmatch(r"option[ :_-]+(\S+)", cell.lower())) and is_option(found[1]):
+            columns.setdefault(_OPTION + found[1], at)
     return columns
 
 
@@ -166,16 +205,24 @@ def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
     return columns
 
 
-def _host(mac: str, address: str = "", name: str = "") -> dict[str, str]:
+def _host(fields: Mapping[str, str]) -> dict[str, Any]:
+    mac, address, name = (fields.get(each, "") for each in ("mac", "address", "name"))
     octets, ipv4 = None if read_ipv4(mac) else read_mac(mac), read_ipv4(address)
     if octets is None:
         raise ValueError(f"{mac[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
     ipv6 = read_prefix(address)
     if address and ipv4 is None and ipv6 is None:
         raise ValueError(f"{address[:40]!r} is not an {'IPv6' if ':' in address else 'IPv4'} address")
+    host: dict[str, Any] = {each: fields[each] for each in _DETAILS if fields.get(each)}
     if not _HOST_NAME.fullmatch(name):
-        raise ValueError(f"{name[:70]!r} is not a host name; use up to 63 letters, digits and hyphens")
-    return {"mac": octets.hex(":"), "address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
+        host, name = {"label": name[:_MAX_LABEL]} | host, ""
+    if "/" not in host.get("subnet", "/"):  # many spreadsheets have a mask or a VLAN's name there
+        del host["subnet"]
+    if "classes" in host:
+        host["classes"] = [each.strip() for each in re.split("[,;]", host["classes"]) if each.strip()]
+    if options := {key.removeprefix(_OPTION): x for key, x in fields.items() if x and key.startswith(_OPTION)}:
+        host["set_options"] = {key: "" if value == _SUPPRESSED else value for key, value in options.items()}
+    return host | {"mac": octets.hex(":"), "address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
 
 
 def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], families: Collection[int] = (4,)) -> list[str]:
@@ -183,7 +230,7 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], familie
 
     Each address and prefix of one of ``families`` has a row. Return what was left out, for a warning.
     """
-    rows: list[tuple[str, str | None, str | None]] = []
+    rows: list[dict[str, str | None]] = []
     unfit = unasked = 0
     for host in hosts:
         if not host["macs"] or host["deny"]:
@@ -191,9 +238,13 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], familie
             continue
         ipv6 = [host[name] for name in ("address6", "prefix") if host.get(name)]
         by_family = {4: [host["address"]] if host["address"] or not ipv6 else [], 6: ipv6}
-        rows += [(host["macs"][0], address, host.get("hostname")) for each in families for address in by_family[each]]
+        cells = {"mac": host["macs"][0], "name": host.get("hostname"), **_details(host)}
+        rows += [cells | {"address": address} for each in families for address in by_family[each]]
         unasked += 0 if 6 in families else len(ipv6)
-    write(file, ("mac", "address", "name"), sorted(rows, key=str))
+    used = {heading for row in rows for heading, cell in row.items() if cell}
+    options = sorted(each for each in used if each.startswith(_OPTION))
+    headings = ("mac", "address", "name", *(each for each in _DETAILS.values() if each in used), *options)
+    write(file, headings, sorted((tuple(map(row.get, headings)) for row in rows), key=str))
     omitted = {
         "host(s) that are denied or have no MAC address": unfit,
         "IPv6 reservation(s), as not asked for": unasked,
@@ -201,12 +252,21 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], familie
     return [f"{number} {what}" for what, number in omitted.items() if number]
 
 
+def _details(host: Mapping[str, Any]) -> dict[str, str | None]:
+    """Return the cells of a host's further columns by heading. An address implies its subnet."""
+    subnets = () if host["address"] or host.get("address6") else host.get("subnets", ())
+    cells = {**host, "subnet": next(iter(subnets), None), "classes": ", ".join(host.get("classes", ()))}
+    options = {_OPTION + name: value or _SUPPRESSED for name, value in host.get("options", {}).items()}
+    return {heading: cells.get(name) for name, heading in _DETAILS.items()} | options
+
+
 def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: bool = False) -> None:
     """Write rows of the swarm's client list as CSV. ``ipv6``: add the columns that DHCPv6 leases need."""
     now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
-    more = ("duid", "iaid") if ipv6 else ()
+    leases = list(leases)
+    more = ("duid", "iaid") * ipv6 + ("label",) * any(row.get("label") for row in leases)
     rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"]), *map(row.get, more)] for row in leases)
-    write(file, ("address", "mac", "name", "state", "node", "vendor", "expires", *more), rows)
+    write(file, (*_LEASE_HEADINGS, *more), rows)
 
 
 def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
@@ -217,4 +277,9 @@ def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]
 
 
 def _escape_formula(text: str) -> str:
-    return _FORMULA.sub(r"\1'", "".join(char if char.isprintable() else "?" for char in text))
+    escaped = _FORMULA.sub(r"\1'", "".join(char if char.isprintable() else "?" for char in text))
+    return "'" + escaped if text.startswith("'") else escaped
+
+
+def _unescape_formula(cell: str) -> str:
+    return _ESCAPE.sub(r"\1", cell).removeprefix("'") if "'" in cell else cell

@@ -214,7 +214,9 @@ def lease_cells(row: Object) -> tuple[str, ...]:
     """Format a lease's table cells, including the node that last renewed or granted it."""
     left = duration(row["expires_in_s"] if row["state"] in ("leased", "offered", "kept", "declined") else None)
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
-    return tuple(map(safe, (row["address"], row["mac"], row["state"], left, where, row["hostname"])))
+    return tuple(
+        map(safe, (row["address"], row["mac"], row["state"], left, where, _called(row.get("label"), row["hostname"])))
+    )
 
 
 CLIENT_COLUMNS = (
@@ -242,7 +244,7 @@ def client_cells(row: Object) -> tuple[str, ...]:
     """Format a client's columns, with the MAC address in place of a missing name."""
     there = duration(row["there_s"]) if row["state"] == "leased" else row["state"]
     maker = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
-    cells = (row["address"], row["hostname"] or row["mac"], maker, row["node"], there)
+    cells = (row["address"], row.get("label") or row["hostname"] or row["mac"], maker, row["node"], there)
     return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["mac"])))
 
 
@@ -407,6 +409,7 @@ def reservations(found: Object) -> RenderableType:
         for host in hosts:
             what = _reserved(host)
             result.add_row(text(host["name"]), text(what), text(", ".join(host["macs"] or host.get("duids", ()))))
+            _add_settings(result, host)
         parts += [Text("Local reservations:", "bold"), result, Text("")]
     by_duid = [
         host | {"mac": host["duids"][0], "name": host["hostname"], "in_force": True}
@@ -418,12 +421,26 @@ def reservations(found: Object) -> RenderableType:
         for host in shared:
             what = _reserved(host)
             why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
-            result.add_row(
-                text(host["mac"]), text(what), text(host["name"] or host.get("device_name")), text(why, "yellow")
-            )
+            name = _called(host.get("label"), host["name"]) or host.get("device_name")
+            result.add_row(text(host["mac"]), text(what), text(name), text(why, "yellow"))
+            _add_settings(result, host)
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
+
+
+def _called(label: str | None, hostname: str | None) -> str | None:
+    return f"{label} ({hostname})" if label and hostname and label != hostname else label or hostname
+
+
+def _add_settings(result: Table, host: Object) -> None:
+    """Add a row for each of a reservation's boot settings and options, and for its classes."""
+    given = {name.replace("_", "-"): host.get(name) for name in ("boot_file", "next_server", "server_name")}
+    given["classes"] = ", ".join(host.get("classes", ()))
+    given["subnets"] = "" if host["address"] else ", ".join(host.get("subnets", ()))
+    for name, value in (given | {name: x or "(none)" for name, x in host.get("options", {}).items()}).items():
+        if value:
+            result.add_row("", text(f"  {name}", "dim"), text(value, "dim"))
 
 
 def _reserved(host: Object) -> str:

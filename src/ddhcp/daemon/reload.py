@@ -117,9 +117,10 @@ class ReloadRunner:
         self._task: BackgroundTask[Change] | None = None
         self._current: Deferred[dict[str, object]] = Deferred()
         self._next: Deferred[dict[str, object]] | None = None  # requested during a running reload
+        self._is_dry_run = False
 
-    def start(self) -> Deferred[dict[str, object]]:
-        """Start a configuration reload, whose result lists the applied settings.
+    def start(self, dry_run: bool = False) -> Deferred[dict[str, object]]:
+        """Start a configuration reload, whose result lists the applied settings. A ``dry_run`` applies none.
 
         An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
         file.
@@ -127,30 +128,32 @@ class ReloadRunner:
         if self._reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
         if self._task is not None:
+            if dry_run:
+                raise ValueError("a reload is in progress; try again in a moment")
             self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
-        self._current = Deferred()
+        self._current, self._is_dry_run = Deferred(), dry_run
         self._task = BackgroundTask(self._reloader.prepare)
         self._watch(self._task.fileno(), self._on_prepared)
         return self._current
 
     def _on_prepared(self, now: float) -> None:
         assert self._task is not None
-        assert self._reloader is not None
         task, self._task = self._task, None
         self._unwatch(task.fileno())
         answer: dict[str, object] | Exception = RuntimeError("internal error; see the daemon's log")
         try:
             change = task.result()
-            self._apply(change, now)
-            self._reloader.accept(change)
+            if not self._is_dry_run:
+                self._put_in_force(change, now)
+            elif change.handler is not None:
+                change.handler.close()
             answer = {"applied": list(change.applied), "needs_restart": list(change.needs_restart)}
-            fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
-            self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
         except StartError as error:
             lines = str(error).splitlines()
-            self._log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
+            if not self._is_dry_run:
+                self._log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
             answer = ValueError("; ".join(lines))
         finally:
             self._service.ready()
@@ -158,6 +161,13 @@ class ReloadRunner:
             if self._next is not None:
                 following, self._next = self._next, None
                 self.start().then(following.settle)
+
+    def _put_in_force(self, change: Change, now: float) -> None:
+        assert self._reloader is not None
+        self._apply(change, now)
+        self._reloader.accept(change)
+        fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
+        self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
 
 
 def _values(settings: Settings, entries: Entries) -> list[dict[str, object]]:

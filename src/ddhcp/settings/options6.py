@@ -116,5 +116,11 @@ def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
     return found
 
 
+def ipv6_servers(options6: Mapping[int, bytes]) -> dict[int, bytes]:
+    """Reverse :func:`implied_by` for the DNS and NTP servers."""
+    pairs = ((OPT_DNS, DNS_SERVERS), (OPT_NTP, _SNTP_SERVERS))
+    return {IPV6_PART | code: options6[code6] for code, code6 in pairs if options6.get(code6)}
+
+
 OPTIONS6 = _Options6()
 OPTION_NAME6 = _OptionName6()

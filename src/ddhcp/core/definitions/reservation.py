@@ -55,7 +55,7 @@ class Reservation:
 
     def __post_init__(self) -> None:
         if not self.name:
-            object.__setattr__(self, "name", self._derived_name())
+            object.__setattr__(self, "name", self.derived_name())
         if not (self.hardware_addresses or self.client_ids or self.duids or self.hostnames or self.ports):
             raise ConfigError(
                 f"host {self.name}: give a hardware address, client identifier, DUID, host name or circuit id"
@@ -116,7 +116,8 @@ class Reservation:
         client_id = identity[1:]
         return client_id in self.client_ids or (client_id[:1] == b"\xff" and client_id[_DUID_AT:] in self.duids)
 
-    def _derived_name(self) -> str:
+    def derived_name(self) -> str:
+        """Return the ``name`` of a reservation that is given none."""
         if self.hostname:
             return self.hostname.decode("ascii", "backslashreplace")
         if self.hardware_addresses:

@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import dhcp
-from ...settings.addresses6 import is_ipv6
-from ...swarm import MAX_NAME_BYTES
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.messages import Client
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
-from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap, Values
+from ..shared_config.records import IPV6, LABEL, MAX_ENTRIES, Changes, RecordMap, Values
 from .arguments import (
     MAX_SEARCH,
     Answer,
     Arguments,
     RequestError,
-    address_argument,
     bool_argument,
     int_argument,
     mac_argument,
@@ -33,10 +30,12 @@ from .arguments import (
 )
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .families import leasable_argument
+from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
 from .reservation_list import MAX_SHOWN, ReservationList
-from .rows import ETHERNET_SIZE, binding_fields, hostname_text, mac_text, node_text
+from .rows import binding_fields, hostname_text, mac_text, node_text
 
 _MAX_CLIENT_ID_DIGITS: Final = 510
+ONLY: Final = ("new", "existing")  # what the argument "only" can demand of a reservation
 
 
 class ClientCommands:
@@ -57,7 +56,12 @@ class ClientCommands:
         shown = _rows_wanted(arguments)
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
-        device_name = "" if host.name or host.is_duid else self._device_name(host.mac, arguments)
+        label, only = label_argument(arguments), string_argument(arguments, "only", MAX_SEARCH)
+        if only and only not in ONLY:
+            raise RequestError(f'"only" must be {" or ".join(ONLY)}')
+        if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
+            raise RequestError(f"{mac_text(host.mac)} has a reservation in this node's own file already", "conflict")
+        device_name = "" if host.name or label or host.is_duid else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
             address = Address(int(host.address))
@@ -66,18 +70,51 @@ class ClientCommands:
                 raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
             lease = self._cluster.find_lease(address, self._clock())
 
+        details: Answer = {}
+
         def make(shared: RecordMap) -> Changes:
-            is_empty, values = host.address is None and not host.name, self._entries_of(shared, host.mac, old_mac)
-            if is_empty and (host.replaces or not edits.unreserve(values, old_mac or host.mac, None)):
+            device = old_mac or host.mac
+            exists = bool(edits.keys_in(self._entries_of(shared, device), device, host.subnet))
+            if only == "new" and exists:
+                raise RequestError(f"{_subject(device, host.subnet)} has a reservation already", "conflict")
+            if only == "existing" and not exists:
+                raise _not_reserved(device, host.subnet)
+            is_empty = not (host.address or host.name or host.options or any(host.values.values()) or only)
+            if not is_empty or (exists and not host.replaces):
+                changes = self._changes(shared, [host], [label])[0]
+            elif label is not None and not exists and not host.is_duid:
+                changes = labels.give(shared, {host.mac: label})
+            else:
                 raise RequestError('give an "address" or a "name" to reserve')
-            return {**edits.reserve(values, [host])[0], **labels.remember(shared, host.mac, device_name)}
+            details["labelled"] = _labelled(changes)
+            return {**labels.remember(shared, host.mac, "" if label is not None else device_name), **changes}
 
         def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
             blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
-            return answer | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
+            return answer | details | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
+
+    def _changes(
+        self, shared: RecordMap, hosts: Sequence[edits.HostEdit], given: Sequence[str | None]
+    ) -> tuple[Changes, list[str]]:
+        """Return the changes that reserve ``hosts`` with the ``given`` labels, and the configuration key of each.
+
+        A node without the swarm key refuses a reservation that has a label, so such a swarm keeps labels apart.
+        """
+        keys = self._node.config.keys
+        is_strict = keys is not None and not keys.is_mixed
+        labelled, apart = [], {}
+        for host, label in zip(hosts, given, strict=True):
+            text = labels.label_of(shared, host.mac) if label is None else label
+            if text is not None:
+                inside, outside = (text, "") if is_strict or host.is_duid else ("", text)
+                host, apart[host.mac] = replace(host, values={**host.values, dhcp.NAME.name: inside}), outside
+            labelled.append(host)
+        devices = (device for host in hosts for device in (host.mac, host.old_mac))
+        changes, entries = edits.reserve(self._entries_of(shared, *devices), labelled)
+        return {**changes, **labels.give(shared, apart)}, entries
 
     def _entries_of(self, shared: RecordMap, *devices: bytes | None) -> Values:
         return self._config.manager.hosts_of(shared).entries_of(filter(None, devices))
@@ -88,51 +125,59 @@ class ClientCommands:
         return given if given and isinstance(given, str) else self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
-        device, name = _device(arguments), string_argument(arguments, "name", MAX_NAME_BYTES)
-        if not name.isascii() or " " in name:
-            raise RequestError(f"{name!r} is not a host name; use the letters a to z, digits and hyphens")
-        address, inspect = _reserved(arguments), self._node.inspect
+        host, inspect = host_argument(arguments), self._node.inspect
+        address, subnet = host.address, host.subnet
+        if isinstance(subnet, IPv4Network) and not isinstance(address, IPv4Address):
+            known = self._node.subnets.network_at(Address(int(subnet.network_address)))
+            if str(known) != str(subnet):
+                raise RequestError(f"{subnet} is no subnet of this swarm; see: ddhcpctl subnets")
         if (
             isinstance(address, IPv4Address)
             and inspect.is_reserved(Address(int(address)))
             and not inspect.is_for_a_host(Address(int(address)))
         ):
             raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
-        return edits.HostEdit(device, address, name, is_duid=len(device) != ETHERNET_SIZE)
+        return host
 
     def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
-        """Add or update many reservations at once. An error names the ``label`` of its row and changes nothing."""
+        """Add or update many reservations at once. An error names its row, and changes nothing."""
         rows = arguments.get("hosts")
         if not isinstance(rows, list) or len(rows) > MAX_ENTRIES or not all(isinstance(row, dict) for row in rows):
             raise RequestError(f'"hosts" must be a list of at most {MAX_ENTRIES} objects with mac, address and name')
-        labels = [string_argument(row, "label", MAX_SEARCH) or f"row {number}" for number, row in enumerate(rows, 1)]
-        hosts = []
-        for label, row in zip(labels, rows, strict=True):
+        places, hosts, given = [], [], []
+        for number, row in enumerate(rows, 1):
+            # In version 0.4, "label" names the row in errors. It still does in a row without "place".
+            place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
             try:
                 hosts.append(self._host(row))
+                given.append(label_argument(row) if "place" in row else None)
             except RequestError as error:
-                raise RequestError(f"{label}: {error}", error.kind) from None
-        label_of: dict[str, str] = {}
+                raise RequestError(f"{place}: {error}", error.kind) from None
+            places.append(place)
+        place_of: dict[str, str] = {}
+        details: Answer = {}
 
         def make(shared: RecordMap) -> Changes:
-            changes, keys = edits.reserve(self._entries_of(shared, *(host.mac for host in hosts)), hosts)
-            label_of.update(zip(keys, labels, strict=True))
+            changes, keys = self._changes(shared, hosts, given)
+            place_of.update(zip(keys, places, strict=True))
+            details["labelled"] = _labelled(changes)
             return changes
 
         def name_row(error: Exception) -> Exception:
             key, _, reason = str(error).removeprefix(IPV6).partition(": ")
-            return RequestError(f"{label_of[key]}: {reason}") if key in label_of else error
+            return RequestError(f"{place_of[key]}: {reason}") if key in place_of else error
 
-        return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
+        return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row).map(lambda x: x | details)
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
-        """Remove a device's shared reservations, or only that of ``address``."""
-        mac, address, shown = _device(arguments), _reserved(arguments), _rows_wanted(arguments)
+        """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
+        mac, address, subnet = device_argument(arguments), reserved_argument(arguments), subnet_argument(arguments)
+        shown = _rows_wanted(arguments)
 
         def make(shared: RecordMap) -> Changes:
-            changes = edits.unreserve(self._entries_of(shared, mac), mac, address)
+            changes = edits.unreserve(self._entries_of(shared, mac), mac, address, subnet)
             if not changes:
-                raise RequestError(f"{mac.hex(':').upper()} has no shared reservation", "not-found")
+                raise _not_reserved(mac, subnet)
             return changes
 
         return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows(0, shown)})
@@ -174,6 +219,8 @@ class ClientCommands:
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
             if not is_meant:
                 raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")
+            if bool_argument(arguments, "dry_run"):
+                return settled(_released_fields(client))
             released = self._cluster.release_lease(holder, client, self._clock())
             return released.chain(lambda is_done: self._released(holder, client, is_done=is_done))
 
@@ -191,22 +238,17 @@ def _rows_wanted(arguments: Arguments) -> int:
     return int_argument(arguments, "limit", MAX_SHOWN, MAX_SHOWN)
 
 
-def _device(arguments: Arguments) -> bytes:
-    """Read the argument ``mac`` of a reservation, which may also be a DUID."""
-    return read_duid(string_argument(arguments, "mac", MAX_SUBJECT)) or mac_argument(arguments, "mac")
+def _subject(device: bytes, subnet: edits.Network | None) -> str:
+    return device.hex(":").upper() + ("" if subnet is None else f" in {subnet}")
 
 
-def _reserved(arguments: Arguments) -> edits.Reserved | None:
-    """Read the argument ``address`` of a reservation: an IPv4 or IPv6 address, or a prefix to delegate."""
-    given = arguments.get("address")
-    if given in (None, ""):
-        return None
-    if not is_ipv6(given):
-        return IPv4Address(address_argument(arguments, "address"))
-    found = read_prefix(string_argument(arguments, "address", MAX_SUBJECT))
-    if found is None:
-        raise RequestError('"address" must be an IP address such as 2001:db8:1::5, or a prefix such as 2001:db8::/56')
-    return found if found.num_addresses > 1 else found.network_address
+def _not_reserved(device: bytes, subnet: edits.Network | None) -> RequestError:
+    return RequestError(f"{_subject(device, subnet)} has no shared reservation", "not-found")
+
+
+def _labelled(changes: Changes) -> int:
+    """Count the changed labels that are kept apart from reservations, as the list of changes omits them."""
+    return sum(key.startswith(LABEL) for key in changes)
 
 
 def _released_fields(client: Client) -> Answer:

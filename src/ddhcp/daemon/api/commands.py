@@ -26,6 +26,7 @@ from ...core.state.lease import LeaseState
 from ...core.views import PeerView
 from ...dhcp.constants import CHADDR_SIZE, OPT_LEASE_TIME, OPT_SERVER_ID
 from ...primitives.identifiers import Address
+from ...settings.addresses import read_ipv4
 from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
 from ..host_names import HostNames
@@ -56,7 +57,6 @@ from .rows import (
     block_row,
     parse_mac,
     peer_row,
-    reservation_row,
 )
 from .service import service_problems
 from .strangers import stranger_problems
@@ -108,8 +108,8 @@ class Host(Protocol):
     def drain(self) -> None:
         """Send pending lease updates to the peers, then stop the daemon."""
 
-    def reload(self) -> Answer | Deferred[Answer]:
-        """Reload the configuration. Failure is a one-line ValueError, raised or deferred."""
+    def reload(self, *, dry_run: bool = False) -> Answer | Deferred[Answer]:
+        """Reload the configuration, or only check it. Failure is a one-line ValueError, raised or deferred."""
 
 
 class Api:
@@ -156,9 +156,9 @@ class Api:
             "config-resolve": lambda arguments: self._config.resolve(arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
-            "peer-down": lambda arguments: declare_peer_down(node, host.feed_event, arguments, clock()),
-            "retire": lambda arguments: retire_peer(node, host.feed_event, arguments, clock()),
-            "end-wait": lambda arguments: end_waits(node, host.feed_event, clock()),
+            "peer-down": lambda arguments: declare_peer_down(node, self._feed(arguments), arguments, clock()),
+            "retire": lambda arguments: retire_peer(node, self._feed(arguments), arguments, clock()),
+            "end-wait": lambda arguments: end_waits(node, self._feed(arguments), clock()),
             "drain": self._drain,
             "reload": self._reload,
         }
@@ -375,10 +375,14 @@ class Api:
 
     def _leases(self, arguments: Arguments) -> Answer | Deferred[Answer]:
         """List the leases of this node or of all nodes. In the latter case the first page queries the peers."""
-        if not asks_for_ipv6(arguments):
-            return self._lease_page(arguments, ipv6=False)
-        page = self._lease_page(arguments, ipv6=True)  # older daemons ignore the argument, so the answer repeats it
-        return page.map(lambda found: found | {"family": 6}) if isinstance(page, Deferred) else page | {"family": 6}
+        ipv6 = asks_for_ipv6(arguments)
+        family = {"family": 6} if ipv6 else {}  # older daemons ignore the argument, so the answer repeats it
+
+        def completed(found: Answer) -> Answer:
+            return self._hosts.with_labels(found) | family
+
+        page = self._lease_page(arguments, ipv6=ipv6)
+        return page.map(completed) if isinstance(page, Deferred) else completed(page)
 
     def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> Answer | Deferred[Answer]:
         first = cursor_argument(arguments)
@@ -451,8 +455,7 @@ class Api:
 
     def _reserved_device(self, name: str) -> bytes | None:
         """Return the MAC address reserved under ``name``, preferring one with a local lease."""
-        wanted = name.strip().lower()
-        hosts = (host for host in self._node.reservations() if host.name.lower() == wanted)
+        hosts = () if read_ipv4(name) else self._hosts.about(name)
         devices = [mac.ljust(CHADDR_SIZE, b"\0") for host in hosts for mac in host.hardware_addresses]
         return next((each for each in devices if self._node.inspect.lease_of(each)), devices[0] if devices else None)
 
@@ -499,7 +502,7 @@ class Api:
         end = skip + limit
         shared, denied = self._hosts.rows(skip, limit, only_inactive=bool(about)), self._hosts.denied(skip, limit)
         return {
-            "hosts": [reservation_row(host) for host in hosts[skip:end]],
+            "hosts": [self._hosts.row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
             **self._held(),
             "shared": shared,
@@ -509,6 +512,16 @@ class Api:
 
     # --- commands that change state -------------------------------------------------------------
 
+    def _feed(self, arguments: Arguments) -> Callable[[e.Event], None]:
+        """Return the function that passes a command's event to the node, unless the request is a dry run."""
+        return (lambda event: None) if bool_argument(arguments, "dry_run") else self._host.feed_event
+
+    def _change_option(self, event: e.SetOption | e.RemoveOption, arguments: Arguments) -> Answer:
+        if not bool_argument(arguments, "dry_run"):
+            self._host.feed_event(event)
+            self._runtime_options.add(event.code)
+        return self._options(arguments)
+
     def _set_option(self, arguments: Arguments) -> Answer:
         code = int_argument(arguments, "code", None, MAX_OPTION_CODE, minimum=MIN_OPTION_CODE)
         try:
@@ -516,15 +529,11 @@ class Api:
         except ValueError:
             raise RequestError('"value" must be an even number of hexadecimal digits, 510 at most') from None
         check_option(code, value)
-        self._host.feed_event(e.SetOption(code, value))
-        self._runtime_options.add(code)
-        return self._options(arguments)
+        return self._change_option(e.SetOption(code, value), arguments)
 
     def _remove_option(self, arguments: Arguments) -> Answer:
         code = int_argument(arguments, "code", None, MAX_OPTION_CODE, minimum=MIN_OPTION_CODE)
-        self._host.feed_event(e.RemoveOption(code))
-        self._runtime_options.add(code)
-        return self._options(arguments)
+        return self._change_option(e.RemoveOption(code), arguments)
 
     def _reserve(self, arguments: Arguments) -> Answer:
         address, text = leasable_argument(self._node, arguments)
@@ -532,8 +541,8 @@ class Api:
             raise RequestError(f"{text} is not in the pool {self._pool}")
         if address >= FIRST_SLOT and str(self._node.inspect.slots.prefix_at(address)) != text:
             raise RequestError(f"{text} is in no range or prefix pool; see `ddhcpctl subnets`")
-        self._host.feed_event(e.HoldAddress(address))
-        if address not in self._node.held():
+        self._feed(arguments)(e.HoldAddress(address))
+        if address not in self._node.held() and not bool_argument(arguments, "dry_run"):
             raise RequestError(f"{text} cannot be withheld: it is never leased anyway, or too many are", "conflict")
         return self._held()
 
@@ -541,7 +550,7 @@ class Api:
         address, text = leasable_argument(self._node, arguments)
         if address not in self._node.held():
             raise RequestError(f"{text} is not held", "not-found")
-        self._host.feed_event(e.HoldAddress(address, held=False))
+        self._feed(arguments)(e.HoldAddress(address, held=False))
         return self._held()
 
     def _held(self) -> Answer:
@@ -555,11 +564,13 @@ class Api:
     def _drain(self, arguments: Arguments) -> Answer:
         ours = self._node.inspect.totals().blocks[BlockState.OURS]
         takers = sum(peer.is_ours is True for peer in self._node.inspect.peers(self._clock()))
-        self._host.drain()
-        return {"draining": True, "blocks": ours, "takers": takers}
+        is_meant = not bool_argument(arguments, "dry_run")
+        if is_meant:
+            self._host.drain()
+        return {"draining": is_meant, "blocks": ours, "takers": takers}
 
     def _reload(self, arguments: Arguments) -> Answer | Deferred[Answer]:
-        return self._host.reload()
+        return self._host.reload(dry_run=bool_argument(arguments, "dry_run"))
 
 
 def _with_version(answer: Answer) -> Answer:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Iterable, Sequence
+from typing import Final, cast
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
@@ -13,6 +13,7 @@ from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
+from ...settings import dhcp
 from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
 from ..shared_config import labels
@@ -21,7 +22,7 @@ from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
-from .rows import ETHERNET_SIZE, hostname_text, mac_text
+from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 
 MAX_SHOWN: Final = 1000
 
@@ -55,6 +56,28 @@ class ReservationList:
             or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
         ]
 
+    def row(self, host: Reservation) -> Answer:
+        """Convert a reservation in force to an API row."""
+        mac = next(iter(host.hardware_addresses), b"")
+        label = _label(host) or labels.label_of(self._manager.shared, mac)
+        subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
+        return reservation_row(host) | {"label": label, "subnets": subnets}
+
+    def _subnets(self, address: int | None, only: Iterable[object]) -> list[str]:
+        network = None if address is None else self._node.subnets.network_at(Address(address))
+        return list(map(str, only if network is None else (network,)))
+
+    def label_of(self, mac: bytes) -> str | None:
+        """Return the label of a device."""
+        given = filter(None, map(_label, self._node.config.policy.hosts.with_mac(mac)))
+        return next(given, None) or labels.label_of(self._manager.shared, mac)
+
+    def with_labels(self, page: Answer) -> Answer:
+        """Add the devices' labels to a page of leases."""
+        for row in cast("list[Answer]", page["leases"]):
+            row["label"] = self.label_of(bytes.fromhex(str(row["mac"] or "").replace(":", "")))
+        return page
+
     def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[Answer]:
         """Return a page of the shared reservations that have a MAC address."""
         manager = self._manager
@@ -74,6 +97,11 @@ class ReservationList:
                 "deny": fields.get("deny", False),
                 "in_force": key not in inactive,
                 "why_not": inactive.get(key),
+                "label": fields.get(dhcp.NAME.name) or labels.label_of(manager.shared, fields["mac"][0]),
+                "subnets": self._subnets(
+                    int(fields["address"]) if "address" in fields else None, fields.get(dhcp.IN_SUBNETS.name, ())
+                ),
+                **host_fields(fields),
             }
             for key, fields in hosts
         ]
@@ -82,7 +110,13 @@ class ReservationList:
         """Return a page of the list of denied MAC addresses."""
         macs, values = sorted(self._node.config.policy.denied)[skip : skip + limit], self._manager.shared.values
         return [
-            {"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values, "name": self.name_of(mac)} for mac in macs
+            {
+                "mac": mac_text(mac),
+                "shared": DENY + mac.hex(":") in values,
+                "name": self.name_of(mac),
+                "label": self.label_of(mac),
+            }
+            for mac in macs
         ]
 
     def name_of(self, mac: bytes) -> str | None:
@@ -134,3 +168,8 @@ class ReservationList:
             return f"it has {dotted(present.address)}, and moves to the reserved address soon after its next renewal"
         index = self._node.subnets.pool.index_of(address)
         return "it has sent no request since" if inspect.block(index, now) is None else ""
+
+
+def _label(host: Reservation) -> str | None:
+    """Return the name of a reservation, unless that only repeats its host name or an identifier."""
+    return None if host.name == host.derived_name() else host.name

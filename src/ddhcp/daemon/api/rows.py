@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
+from ipaddress import IPv4Address
+from typing import Any, Final
 
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...core import Pool, dotted
@@ -15,10 +18,18 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting
 from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...settings import Setting, dhcp
 from ...settings.addresses import read_mac
+from ...settings.options6 import ipv6_servers
+from ...settings.render import to_toml_value
 
 UNKNOWN = bytes(16)
 ETHERNET_SIZE = 6
+# The keys of a reservation that the API reads and sets as they are, by their names there.
+HOST_FIELDS: Final[Mapping[str, Setting[Any]]] = {
+    setting.name.replace("-", "_"): setting
+    for setting in (dhcp.BOOT_FILE, dhcp.NEXT_SERVER, dhcp.SERVER_NAME, dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS)
+}
 
 
 def address_text(address: bytes) -> str | None:
@@ -125,8 +136,23 @@ def _ago(at: float | None, now: float) -> int | None:
     return None if at is None else max(0, int(now - at))
 
 
+def host_fields(values: Mapping[str, Any]) -> dict[str, object]:
+    """Convert the parsed table of a reservation to the :data:`HOST_FIELDS` of an API row."""
+    given = {name: values.get(setting.name) for name, setting in HOST_FIELDS.items()}
+    empty: dict[str, object] = {"classes": [], "options": {}}
+    return {name: to_toml_value(value) if value else empty.get(name) for name, value in given.items()}
+
+
 def reservation_row(reservation: Reservation) -> dict[str, object]:
     """Convert a host reservation to an API row."""
+    profile = reservation.profile
+    values = {
+        dhcp.BOOT_FILE.name: hostname_text(profile.boot_file or b""),
+        dhcp.NEXT_SERVER.name: profile.next_server and IPv4Address(profile.next_server),
+        dhcp.SERVER_NAME.name: hostname_text(profile.server_name or b""),
+        dhcp.HOST_CLASSES.name: reservation.classes,
+        dhcp.OWN_OPTIONS.name: {**profile.options, **ipv6_servers(profile.options6)},
+    }
     return {
         "name": reservation.name,
         "address": None if reservation.address is None else dotted(reservation.address),
@@ -137,6 +163,9 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
         "address6": None if reservation.address6 is None else str(Prefix(reservation.address6)),
         "prefix": None if reservation.prefix6 is None else str(reservation.prefix6),
         "duids": [duid.hex(":") for duid in reservation.duids],
+        "client_ids": [each.hex(":") for each in reservation.client_ids],
+        "circuit_ids": [each.hex(":") for each in reservation.circuit_ids],
+        **host_fields(values),
     }
 
 

@@ -31,8 +31,8 @@ class ControlHandler:
 
     ``effect_runner`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
     daemon's own, for resetting. ``stop(reason, now)`` shuts down gracefully. ``history(arguments)`` queries the lease
-    history. ``reload()`` reloads the configuration, and fails with ValueError. ``is_broken()``: the node awaits a
-    rebuild.
+    history. ``reload(dry_run)`` reloads the configuration, and fails with ValueError. ``is_broken()``: the node awaits
+    a rebuild.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class ControlHandler:
         counters: MutableMapping[str, int],
         statistics: Callable[[], dict[str, int]],
         stop: Callable[[str, float], None],
-        reload: Callable[[], Deferred[dict[str, object]]],
+        reload: Callable[[bool], Deferred[dict[str, object]]],
         history: Callable[[Arguments], Deferred[Answer]],
         config: ConfigManager,
         is_broken: Callable[[], bool] = lambda: False,
@@ -139,9 +139,9 @@ class ControlHandler:
         """Send pending lease updates to the peers, then stop the daemon."""
         self._stop("drain", boot_time())
 
-    def reload(self) -> Deferred[dict[str, object]]:
+    def reload(self, *, dry_run: bool = False) -> Deferred[dict[str, object]]:
         """Reload the configuration and report which changes took effect."""
-        return self._reload()
+        return self._reload(dry_run)
 
     def _options_text(self) -> str:
         return classic_output.options_text(self._node.options(), self._node.lease_time_s, not self._links.client_names)

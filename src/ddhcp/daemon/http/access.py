@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ...console.errors import StartError
 from ...settings import Settings, schema
 from ...settings.listen_address import ListenAddress, parse_listen
-from .tokens import Tokens, name_of, read_tokens
+from .tokens import UNNAMED, Tokens, name_of, read_tokens
 from .watched_files import Watched
 
 if TYPE_CHECKING:
@@ -24,11 +24,29 @@ READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one."""
+    """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one.
+
+    ``person``: who the request claims to come from. ``address``: where it does come from.
+    """
 
     name: str | None
     may_read: bool
     may_change: bool
+    person: str = ""
+    address: str = ""
+
+    @property
+    def is_named(self) -> bool:
+        """Whether the token file gives the caller's token a name."""
+        return self.name not in (None, UNNAMED)
+
+    @property
+    def signature(self) -> str:
+        """Who makes a change, for the change log. Only the token is proven, so it is always named."""
+        token = f"token {self.name}" if self.is_named else "unnamed token"
+        if self.person:
+            return f"{self.person} ({token})"
+        return token if self.is_named or not self.address else f"{token} from {self.address}"
 
 
 CALLER: ContextVar[Caller] = ContextVar("caller")  # of the request that is being handled

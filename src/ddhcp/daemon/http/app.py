@@ -56,13 +56,14 @@ def make_app(
 
 
 async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> Response:
-    body = b"" if endpoint.body is None else await request.body()
-    arguments = endpoint.arguments(request.path_params, request.query_params.multi_items(), body)
+    body = await request.body() if endpoint.is_change else b""
+    parsed = endpoint.parse(request.path_params, request.query_params.multi_items(), body)
     if isinstance(endpoint.handler, str):
-        run = queries.command if endpoint.method == "GET" else queries.change
-        return _json(await run(endpoint.handler, **arguments))
-    answer = await endpoint.handler(queries, **arguments)
-    return answer if isinstance(answer, Response) else _json(answer)
+        run = queries.change if endpoint.is_change else queries.command
+        answer = await run(endpoint.handler, **parsed.arguments)
+    else:
+        answer = await endpoint.handler(queries, **parsed.arguments)
+    return answer if isinstance(answer, Response) else _json(answer | parsed.receipt)
 
 
 async def _static_file(path: str, request: Request) -> Response:

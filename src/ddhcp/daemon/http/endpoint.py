@@ -8,15 +8,35 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..api.arguments import RequestError
-from .json_schema import JSON, Schema, media_type
+from ..api.arguments import RequestError, bool_argument
+from .json_schema import JSON, Schema, array, boolean, media_type, string, with_optional
 
 MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
+MAX_QUOTED = 40  # characters of an unknown name
+MAX_IGNORED = 32  # unknown names in a response
+DRY_RUN = "dry_run"
+_DRY_RUN = boolean("Only validate, and report the changes", default=False)
+_LIKE_DRY_RUN = re.compile("dry.?run", re.IGNORECASE)
+_RECEIPT = {
+    DRY_RUN: boolean("Whether nothing was changed, as the request has asked"),
+    "ignored_fields": array(string(), "Parameters and keys of the request that this operation does not know"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Parsed:
+    """A request as its handler's keyword arguments, and the keys that its response gets besides the handler's."""
+
+    arguments: dict[str, Any]
+    receipt: dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One API operation: the source of its route, its parameter validation and its OpenAPI description."""
+    """One API operation: the source of its route, its parameter validation and its OpenAPI description.
+
+    Every operation but GET takes ``dry_run``, in the query or in a JSON body, and passes it to its handler.
+    """
 
     method: str
     path: str
@@ -36,27 +56,89 @@ class Endpoint:
         """Return whether an API parameter is a URL path segment."""
         return f"{{{name}}}" in self.path
 
-    def arguments(self, path: Mapping[str, str], query: Iterable[tuple[str, str]], body: bytes) -> dict[str, Any]:
-        """Parse an HTTP request into its handler's keyword arguments. Raises :class:`RequestError`."""
-        given = {**path, **self._query(query)}
-        arguments = {name: _parse(name, given.get(name), schema) for name, schema in self.parameters.items()}
-        if self.body is None:
-            return arguments
-        return arguments | (_parse_body(body, self.body) if media_type(self.body) == JSON else {"data": body})
+    @property
+    def is_change(self) -> bool:
+        """Whether the operation changes anything."""
+        return self.method != "GET"
 
-    def _query(self, query: Iterable[tuple[str, str]]) -> dict[str, str]:
-        known = [name for name in self.parameters if not self.is_in_path(name)]
-        is_strict = self.body is not None and self.body.get("additionalProperties") is False
-        if not (known or is_strict or self.method == "GET"):
-            return {}  # these endpoints have always ignored the query
+    @property
+    def all_parameters(self) -> Mapping[str, Schema]:
+        """The ``parameters``, and ``dry_run`` if this is a change."""
+        return {**self.parameters, DRY_RUN: _DRY_RUN} if self.is_change else self.parameters
+
+    @property
+    def whole_body(self) -> Schema | None:
+        """The ``body``, with ``dry_run`` if it is JSON."""
+        is_json = self.body is not None and media_type(self.body) == JSON
+        return with_optional(self.body, dry_run=_DRY_RUN) if self.body and is_json else self.body
+
+    @property
+    def whole_response(self) -> Schema:
+        """The ``response``, with the keys that every change has."""
+        return _with_receipt(self.response) if self.is_change else self.response
+
+    def parse(self, path: Mapping[str, str], query: Iterable[tuple[str, str]], body: bytes) -> Parsed:
+        """Parse an HTTP request. Raises :class:`RequestError`."""
+        given, ignored = self._query(query)
+        arguments = {
+            name: _parse(name, path.get(name, given.get(name)), schema) for name, schema in self.all_parameters.items()
+        }
+        if not self.is_change:
+            return Parsed(arguments, {})
+        if self.body is not None and media_type(self.body) != JSON:
+            fields: dict[str, Any] = {"data": body}
+        else:
+            fields, unknown = self._fields(body)
+            ignored += unknown
+        dry_run = bool_argument(fields, DRY_RUN) or arguments[DRY_RUN]
+        names = [ascii(name[:MAX_QUOTED])[1:-1] for name in dict.fromkeys(ignored)][:MAX_IGNORED]
+        return Parsed(arguments | fields | {DRY_RUN: dry_run}, {DRY_RUN: dry_run, "ignored_fields": names})
+
+    @property
+    def _is_strict(self) -> bool:
+        return self.body is not None and self.body.get("additionalProperties") is False
+
+    def _query(self, query: Iterable[tuple[str, str]]) -> tuple[dict[str, str], list[str]]:
+        known = [name for name in self.all_parameters if not self.is_in_path(name)]
+        is_lenient = known == [DRY_RUN] and not self._is_strict  # these endpoints have always ignored the query
         given: dict[str, str] = {}
+        ignored = []
         for name, value in query:
-            if name not in known:
-                raise RequestError(f"unknown parameter {name[:40]!r}; supported: {', '.join(known) or 'none'}")
             if name in given:
                 raise RequestError(f"parameter {name!r} is given twice")
-            given[name] = value
-        return given
+            if name in known:
+                given[name] = value
+            elif is_lenient and not _LIKE_DRY_RUN.search(name):
+                ignored.append(name)
+            else:
+                raise RequestError(f"unknown parameter {name[:MAX_QUOTED]!r}; supported: {', '.join(known) or 'none'}")
+        return given, ignored
+
+    def _fields(self, data: bytes) -> tuple[dict[str, Any], list[str]]:
+        """Return the known keys of a JSON body, and the names of the others."""
+        known = [*(self.body["properties"] if self.body else ()), DRY_RUN]
+        try:
+            body = json.loads(data or b"{}")
+        except (ValueError, RecursionError):
+            body = None
+        if not isinstance(body, dict):
+            if self.body is None and not _LIKE_DRY_RUN.search(data.decode("latin-1")):
+                return {}, ["body"]
+            raise RequestError(f"the body must be a JSON object; supported keys: {', '.join(known)}")
+        if missing := [name for name in (self.body["required"] if self.body else ()) if body.get(name) is None]:
+            raise RequestError(f'the body lacks "{missing[0]}"')
+        unknown = sorted(body.keys() - known)
+        if refused := [name for name in unknown if self._is_strict or _LIKE_DRY_RUN.search(name)]:
+            raise RequestError(f"unknown key {refused[0][:MAX_QUOTED]!r}; supported: {', '.join(known)}")
+        return {name: body[name] for name in known if body.get(name) is not None}, unknown
+
+
+def _with_receipt(schema: Schema) -> Schema:
+    if "anyOf" in schema:
+        return {"anyOf": [_with_receipt(each) for each in schema["anyOf"]]}
+    if "title" in schema:  # a named component, which reading operations may share
+        return {"allOf": [schema, {"properties": _RECEIPT}]}
+    return with_optional(schema, **_RECEIPT)
 
 
 def _parse(name: str, text: str | None, schema: Schema) -> object:
@@ -76,18 +158,3 @@ def _parse(name: str, text: str | None, schema: Schema) -> object:
     if "maxLength" in schema and len(text) > schema["maxLength"]:
         raise RequestError(f"{name} is limited to {schema['maxLength']} characters")
     return text
-
-
-def _parse_body(data: bytes, schema: Schema) -> dict[str, Any]:
-    known = schema["properties"]
-    try:
-        body = json.loads(data or b"{}")
-    except (ValueError, RecursionError):
-        body = None
-    if not isinstance(body, dict):
-        raise RequestError(f"the body must be a JSON object; supported keys: {', '.join(known)}")
-    if missing := [name for name in schema["required"] if body.get(name) is None]:
-        raise RequestError(f'the body lacks "{missing[0]}"')
-    if schema.get("additionalProperties") is False and (unknown := body.keys() - known):
-        raise RequestError(f"unknown key {min(unknown)[:40]!r}; supported: {', '.join(known)}")
-    return {name: body.get(name) for name in known}

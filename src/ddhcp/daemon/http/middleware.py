@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 from collections.abc import Collection
+from dataclasses import replace
+from urllib.parse import unquote
 
 from starlette.datastructures import Headers
 from starlette.responses import JSONResponse
@@ -19,6 +21,8 @@ MAX_BODY = 16384  # bytes
 BODY_TIMEOUT_S = 5.0
 MAX_CONFIG_BODY = 4 << 20  # 10,000 reservations take about 1 MB
 CONFIG_TIMEOUT_S = 60.0
+PERSON = "ddhcp-user"  # a request header with the name of who makes a change, percent-encoded
+MAX_PERSON = 64  # characters
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 # These need no token, as they reveal no client data. The dashboard must load before it can ask for one.
 PUBLIC = frozenset({"/healthz", "/readyz", *FILES})
@@ -86,7 +90,7 @@ class RequestGuard:
 
         is_config = (scope["method"], scope["path"].removeprefix(PREFIX)) in UPLOADS
         max_body, timeout_s = (MAX_CONFIG_BODY, CONFIG_TIMEOUT_S) if is_config else (MAX_BODY, BODY_TIMEOUT_S)
-        rejection = _check_header_size(scope) or self._check(scope["method"], scope["path"], headers, max_body)
+        rejection = _check_header_size(scope) or self._check(scope, headers, max_body)
         if rejection is not None:
             await rejection(scope, receive, send_with_headers)
             return
@@ -108,7 +112,8 @@ class RequestGuard:
 
         await self._app(scope, receive_bounded, send_with_headers)
 
-    def _check(self, method: str, path: str, headers: Headers, max_body: int) -> JSONResponse | None:
+    def _check(self, scope: Scope, headers: Headers, max_body: int) -> JSONResponse | None:
+        method, path = scope["method"], scope["path"]
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
             return error_response(
                 421, "unknown-host", "unknown host name; use the IP address, or allow the name with --http-name"
@@ -116,7 +121,7 @@ class RequestGuard:
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
         caller = self._access.caller(headers.get("authorization", ""))
-        CALLER.set(caller)
+        CALLER.set(replace(caller, person=_person(headers), address=(scope.get("client") or ("",))[0]))
         if method in SAFE_METHODS:
             return None if path in PUBLIC or caller.may_read else self._reject_reading(headers)
         if self._access.writers is None:
@@ -139,6 +144,11 @@ class RequestGuard:
         challenges = _BEARER if "x-requested-with" in headers else f'Basic realm="ddhcp", charset="UTF-8", {_BEARER}'
         text = "reading needs a token; send it as Authorization: Bearer TOKEN, or as the password, with any user name"
         return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
+
+
+def _person(headers: Headers) -> str:
+    name = unquote(headers.get(PERSON, "").encode("latin-1"))
+    return "".join(char for char in name if char.isprintable() and char not in "()").strip()[:MAX_PERSON]
 
 
 def _check_header_size(scope: Scope) -> JSONResponse | None:

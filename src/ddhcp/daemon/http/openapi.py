@@ -40,18 +40,18 @@ def _operation(endpoint: Endpoint) -> dict[str, Any]:
     not_found = (404,) if any(map(endpoint.is_in_path, endpoint.parameters)) else ()
     operation: dict[str, Any] = {
         "summary": endpoint.summary,
-        "parameters": [_parameter(endpoint, name) for name in endpoint.parameters],
-        "responses": {"200": _content("OK", endpoint.response)} | _errors(*not_found, *endpoint.errors),
+        "parameters": [_parameter(endpoint, name) for name in endpoint.all_parameters],
+        "responses": {"200": _content("OK", endpoint.whole_response)} | _errors(*not_found, *endpoint.errors),
     }
-    if endpoint.method != "GET":
+    if endpoint.is_change:
         operation["security"] = [{"token": []}]
-    if endpoint.body is not None:
-        operation["requestBody"] = _content("Arguments", endpoint.body) | {"required": True}
+    if (body := endpoint.whole_body) is not None:
+        operation["requestBody"] = _content("Arguments", body) | {"required": True}
     return operation
 
 
 def _parameter(endpoint: Endpoint, name: str) -> dict[str, Any]:
-    schema = dict(endpoint.parameters[name])
+    schema = dict(endpoint.all_parameters[name])
     location = {"in": "path", "required": True} if endpoint.is_in_path(name) else {"in": "query"}
     return {"name": name, **location, "description": schema.pop("description", ""), "schema": schema}
 

@@ -29,6 +29,7 @@ from ...control_protocol.client_search import (
 )
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION, LEASE_STATES, MAX_PAGE
+from ..api.host_arguments import device_argument
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents
 from .access import CALLER
@@ -73,7 +74,7 @@ class Queries:
 
     async def change(self, command: str, /, **arguments: object) -> Object:
         """Run a control command that changes state, and invalidate the cache. Raises ValueError if it is rejected."""
-        answer = await self._run(command, arguments | {"by": f"token {CALLER.get().name}"}, CHANGE_TIMEOUT_S)
+        answer = await self._run(command, arguments | {"by": CALLER.get().signature}, CHANGE_TIMEOUT_S)
         self._cache.clear()
         return answer
 
@@ -120,11 +121,28 @@ class Queries:
     async def caller(self) -> Object:
         """Return the name of the request's token, and whether it permits changes."""
         caller = CALLER.get()
-        return {"api": API_VERSION, "name": caller.name, "may_change": caller.may_change}
+        return {"api": API_VERSION, "name": caller.name, "named": caller.is_named, "may_change": caller.may_change}
 
     async def subnets(self) -> Object:
         """Return the subnets and their utilisation."""
         return await self._cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
+
+    async def host(self, mac: str) -> Object:
+        """Return the reservations of a MAC address or DUID that are in force."""
+        hosts = await self.hosts(device_argument({"mac": mac}).hex(":"))
+        if not hosts:
+            raise RequestError(f"{mac} has no reservation", "not-found")
+        return {"api": API_VERSION, "hosts": hosts}
+
+    async def hosts(self, about: str | None = None) -> list[Object]:
+        """Return the reservations in force: all, or those ``about`` an address, device or name."""
+        hosts, skip = [], 0
+        while True:
+            page = await self.command("reservations", skip=skip, about=about, limit=ROWS_PER_STEP)
+            hosts += page["hosts"]
+            if not page["left_out"]:
+                return hosts
+            skip = page["next"]
 
     async def map(self, first: int | None, count: int | None, cells: int) -> Object:
         """Return which node owns each of ``count`` address blocks from ``first``, for the dashboard's map."""

@@ -45,6 +45,7 @@ _NODE_ADDRESS = nullable(string("The node's address on the server link"))
 _INSTANCE = string("Changes at each start of the daemon, when event numbers restart too")
 _IDENTIFIER = string("Stable identifier")
 MAC = string("MAC address")
+_LABEL = nullable(string("The operator's label of the device; free text"))
 _LEASED6 = string("IPv6 address, or delegated prefix with its length")
 _DUID = string("DUID in hexadecimal, with colons")
 _CLIENT6 = {"duid": _DUID, "mac": nullable(string("MAC address, if the frame or a relay agent has told it"))}
@@ -162,6 +163,7 @@ STATUS = response(
 )
 TOKEN = response(
     name=nullable(string("Name in the token file; null without a valid token")),
+    named=boolean("Whether the token file gives the token a name"),
     may_change=boolean("Whether the token permits changes"),
 )
 SAMPLES = response(every_s=unsigned("Sampling interval"), samples=array(mapping()))
@@ -214,9 +216,12 @@ LEASE = with_optional(
         reserved=boolean("Whether the address is reserved for a host"),
     ),
     maker=nullable(string("Device vendor; only in swarm-wide client lists")),
+    label=_LABEL,
 )
 LEASE6 = with_optional(
-    _changed("Lease6", LEASE, ("client_id", "block"), **_BINDING6, iaid=unsigned()), maker=LEASE["properties"]["maker"]
+    _changed("Lease6", LEASE, ("client_id", "block"), **_BINDING6, iaid=unsigned()),
+    maker=LEASE["properties"]["maker"],
+    label=_LABEL,
 )
 _ANY_LEASES = array(either(LEASE, LEASE6), "Lease6 only if the request has asked for IPv6")
 LEASES = response(leases=_ANY_LEASES, next=nullable(string('Value of "after" for the next page')))
@@ -356,8 +361,10 @@ _OUTCOME = {  # absent after a dry run
 }
 _RANGES_WARNING = string("Why new addresses may be unusable for now")
 CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, warning=_RANGES_WARNING)
+_LABELLED = unsigned("Changed labels that are not part of a reservation, and so not among the changes")
 IMPORTED = with_optional(
     record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
+    labelled=_LABELLED,
     **_OUTCOME,
 )
 CHANGE_LOG = response(
@@ -366,7 +373,7 @@ CHANGE_LOG = response(
         record(
             **{name: schema for name, schema in _DIFFERENCE["properties"].items() if name != "api"},
             at=number("Unix time"),
-            by=nullable(string('A UNIX user, or "token NAME"')),
+            by=nullable(string('A UNIX user, or an HTTP caller: "token NAME" or "PERSON (token NAME)"')),
             node=string("Where the change was made"),
             command=nullable(string()),
         ),
@@ -418,6 +425,18 @@ SUBNET_SETTINGS = response(
 
 _HELD = array(ipv4(), "Addresses that an operator withholds from allocation")
 _RESERVED6 = {"address6": nullable(string(format="ipv6")), "prefix": nullable(string("The prefix to delegate"))}
+HOST_SETTINGS = {
+    "boot_file": nullable(string()),
+    "next_server": nullable(string("IPv4 address of the boot server")),
+    "server_name": nullable(string("Host name of the boot server")),
+    "classes": array(string(), "Client classes that the host belongs to"),
+    "options": mapping("All of the host's own DHCP options, by name or code"),
+}
+_HOST_DETAILS = {
+    "label": _LABEL,
+    "subnets": array(string(), "That of the IPv4 address, or else those to which the reservation is limited"),
+    **HOST_SETTINGS,
+}
 _SHARED_HOSTS = array(
     record(
         mac=MAC,
@@ -428,6 +447,7 @@ _SHARED_HOSTS = array(
         device_name=nullable(string("The name that the device had when it was reserved")),
         in_force=boolean(),
         why_not=nullable(string("Why this node ignores the reservation")),
+        **_HOST_DETAILS,
     ),
     "Reservations shared by all nodes",
 )
@@ -435,22 +455,30 @@ _HELD6 = array(_LEASED6, "The same for DHCPv6")
 HELD = response(held=_HELD, held6=_HELD6)
 _BLOCKING_LEASE = record(address=ipv4(), mac=MAC, hostname=nullable(string()), expires_in_s=integer())
 SHARED_HOSTS = with_optional(
-    record(**_DIFFERENCE["properties"], **_OUTCOME, shared=_SHARED_HOSTS), blocked_by=nullable(_BLOCKING_LEASE)
+    record(**_DIFFERENCE["properties"], shared=_SHARED_HOSTS),
+    **_OUTCOME,
+    blocked_by=nullable(_BLOCKING_LEASE),
+    labelled=_LABELLED,
 )
-RESERVATIONS = response(
-    hosts=array(
-        record(
-            name=string(),
-            hostname=nullable(string()),
-            address=nullable(ipv4()),
-            **_RESERVED6,
-            macs=array(MAC),
-            duids=array(string()),
-            deny=boolean(),
-            shared=boolean(),
-        ),
-        "Reservations in force on this node",
+_HOSTS = array(
+    record(
+        name=string(),
+        hostname=nullable(string()),
+        address=nullable(ipv4()),
+        **_RESERVED6,
+        macs=array(MAC),
+        duids=array(string()),
+        client_ids=array(string()),
+        circuit_ids=array(string()),
+        deny=boolean(),
+        shared=boolean(),
+        **_HOST_DETAILS,
     ),
+    "Reservations in force on this node",
+)
+HOSTS = response(hosts=_HOSTS)
+RESERVATIONS = response(
+    hosts=_HOSTS,
     left_out=unsigned(),
     shared=_SHARED_HOSTS,
     held=_HELD,
@@ -460,6 +488,7 @@ RESERVATIONS = response(
             mac=MAC,
             shared=boolean("False if it comes from this node's file"),
             name=nullable(string("The device's name")),
+            label=_LABEL,
         )
     ),
     next=nullable(integer('Value of "skip" for the next page')),

@@ -6,7 +6,9 @@ from ...control_protocol.client_search import COLUMNS
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT
 from ...swarm import MAX_NAME_BYTES
 from ..api.arguments import MAX_NUMBER, MAX_SEARCH
+from ..api.client_commands import ONLY
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
+from ..shared_config import labels
 from . import responses, spreadsheets
 from .endpoint import Endpoint
 from .json_schema import boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
@@ -30,7 +32,7 @@ _DEVICE = {"mac": string("MAC address or DUID")}
 _CODE = {"code": responses.OPTION_CODE}
 _SUBJECT = {"subject": string("IP address, delegated prefix, MAC address, DUID or host name", minLength=1)}
 _NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
-_DRY_RUN = boolean("Only validate, and report the changes")
+_SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
 _LEASE_TIME = {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'}
 _NO_OTHER_KEYS = {"additionalProperties": False}
 
@@ -124,12 +126,10 @@ ENDPOINTS = (
     Endpoint("GET", HOSTS_CSV, spreadsheets.export_hosts, "Export the reservations", csv_file(), {"family": _FAMILY}),
     Endpoint(
         "POST", HOSTS_CSV, spreadsheets.import_hosts, "Add or change reservations on all nodes", responses.IMPORTED,
-        {
-            "source": string("File name for error messages", maxLength=255, default="input"),
-            "dry_run": _DRY_RUN | {"default": False},
-        },
-        body=csv_file("Columns mac, address and name"), errors=(409,),
+        {"source": string("File name for error messages", maxLength=255, default="input")},
+        body=csv_file("Columns as in the export"), errors=(409,),
     ),
+    Endpoint("GET", "/hosts/{mac}", Queries.host, "Get a device's reservations", responses.HOSTS, _DEVICE),
     Endpoint(
         "PUT", "/hosts/{mac}", "reserve-host", "Add or change a reservation on all nodes", responses.SHARED_HOSTS,
         _DEVICE,
@@ -137,14 +137,20 @@ ENDPOINTS = (
             record(),
             address=string("IPv4 address, IPv6 address or prefix; the other kinds are unchanged"),
             name=string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
-            replace=boolean("Clear omitted fields"),
+            label=string("Free text for people; alone, it creates no reservation", maxLength=labels.MAX_LENGTH),
+            subnet=_SUBNET,
+            **responses.HOST_SETTINGS,
+            set_options=mapping("Options to set beside the others; null removes one"),
+            only=string("Fail rather than overwrite (new) or create (existing)", enum=list(ONLY)),
+            replace=boolean("Clear the IPv4 address and the host name if they are omitted"),
             old_mac=string("Move the reservation from this MAC address"),
         ),
         errors=(409,),
     ),
     Endpoint(
         "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS,
-        {**_DEVICE, "address": string("Only the reservation of this address or prefix")}, errors=(409,),
+        {**_DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET},
+        errors=(409,),
     ),
     Endpoint(
         "POST", "/peers/{node}/down", "peer-down", "Declare an unreachable peer down", responses.PEER_DOWN,
@@ -176,18 +182,16 @@ ENDPOINTS = (
         body=with_optional(
             record(toml=string()),
             source=string("File name for error messages"),
-            dry_run=_DRY_RUN,
             prune=boolean("Remove all reservations and denied devices if the document has none"),
         ) | _NO_OTHER_KEYS,
     ),
     Endpoint(
         "POST", f"{CONFIG}/rollback", "config-rollback", "Restore the previous shared configuration", responses.CHANGE,
-        body=with_optional(record(), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
+        body=record() | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint(
         "PATCH", CONFIG, "config-set", "Change global settings on all nodes", responses.CHANGE, errors=(409,),
-        body=with_optional(record(values=mapping("By name; null restores the default")), dry_run=_DRY_RUN)
-        | _NO_OTHER_KEYS,
+        body=record(values=mapping("By name; null restores the default")) | _NO_OTHER_KEYS,
     ),
     Endpoint(
         "GET", f"{CONFIG}/log", "config-log", "List the changes of the shared configuration", responses.CHANGE_LOG,
@@ -195,7 +199,7 @@ ENDPOINTS = (
     ),
     Endpoint(
         "POST", f"{CONFIG}/restore", "config-restore", "Return to the state after a recorded change", responses.CHANGE,
-        body=with_optional(record(version=unsigned()), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
+        body=record(version=unsigned()) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint("POST", "/drain", "drain", "Flush leases to replicas, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),

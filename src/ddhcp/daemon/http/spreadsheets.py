@@ -27,12 +27,7 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, dry_run: b
 
 async def export_hosts(queries: Queries, *, family: str) -> Response:
     """Return the reservations that are in force on this node."""
-    hosts, skip = [], 0
-    while skip is not None:
-        page = await queries.command("reservations", skip=skip)
-        hosts += page["hosts"]
-        skip = page["next"]
-    file = io.StringIO()
+    hosts, file = await queries.hosts(), io.StringIO()
     omitted = write_reservations(file, hosts, FAMILIES[family])
     return _csv(file, ", and ".join(omitted))
 

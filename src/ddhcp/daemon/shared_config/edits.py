@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any
 
@@ -21,6 +21,8 @@ from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, option_key, tr
 from .records import IPV6, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
+Network = IPv4Network | IPv6Network
+_SERVED = frozenset(each.name for each in (dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
 
 # Subnet fields of the API: the key in [[subnet]], and the option that can say the same.
 SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
@@ -37,6 +39,8 @@ class HostEdit:
     """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
 
     ``mac`` is a DUID if ``is_duid``. ``address`` replaces only that of its kind: IPv4, IPv6 or prefix.
+    ``subnet``: edit only the reservation there. ``values``: other keys of the table, which an empty value removes.
+    ``options``: options to set beside the others, which None removes.
     """
 
     mac: bytes
@@ -45,6 +49,9 @@ class HostEdit:
     replaces: bool = False
     old_mac: bytes | None = None
     is_duid: bool = False
+    subnet: Network | None = None
+    values: Mapping[str, object] = field(default_factory=dict)
+    options: Mapping[str, object] = field(default_factory=dict)
 
 
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
@@ -106,11 +113,24 @@ def reservations_by_device(hosts: Values) -> dict[bytes, list[str]]:
     return index
 
 
-def unreserve(current: Values, device: bytes, address: Reserved | None) -> Changes:
-    """Remove all reservations of a MAC address or DUID, or only that of ``address``, keeping its other addresses."""
+def keys_in(current: Values, device: bytes, subnet: Network | None) -> list[str]:
+    """Return the configuration keys of a device's reservations, or of that in ``subnet``."""
+    hosts = reservations(current)
+    return [key for key in reservations_by_device(hosts).get(device, ()) if _is_in(try_parse(key, hosts[key]), subnet)]
+
+
+def _is_in(fields: Mapping[str, Any], subnet: Network | None) -> bool:
+    if subnet is None:
+        return True
+    address = fields.get((dhcp.HOST_ADDRESS if subnet.version == 4 else dhcp.HOST_ADDRESS6).name)
+    return address in subnet if address else subnet in fields.get(dhcp.IN_SUBNETS.name, ())
+
+
+def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: Network | None = None) -> Changes:
+    """Remove the reservations of a MAC address or DUID: all, that in ``subnet``, or ``address`` but no other one."""
     hosts = reservations(current)
     changes: dict[str, str | None] = {}
-    for key in reservations_by_device(hosts).get(device, ()):
+    for key in keys_in(current, device, subnet):
         reserved = _reserved(try_parse(key, hosts[key]))
         if address is None or address in reserved:
             others = [each for each in reserved if address not in (None, each)]
@@ -127,9 +147,10 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
     given: set[tuple[str, type]] = set()  # a second address of one kind is for another subnet
     for host in hosts:
         kind, device = type(host.address), host.old_mac or host.mac
-        key = _closest(values, [key for key in index.get(device, ()) if (key, kind) not in given], host.address)
-        field = dhcp.HOST_DUID.name if host.is_duid else dhcp.HOST_MAC.name
-        fields: dict[str, Any] = json.loads(values[key]) if key else {field: host.mac.hex(":")}
+        own = [key for key in index.get(device, ()) if _is_in(try_parse(key, values[key]) or {}, host.subnet)]
+        key = _closest(values, [key for key in own if (key, kind) not in given], host.address)
+        identifier = dhcp.HOST_DUID.name if host.is_duid else dhcp.HOST_MAC.name
+        fields: dict[str, Any] = json.loads(values[key]) if key else {identifier: host.mac.hex(":")}
         reserved = _reserved(try_parse(key, values[key])) if key else []
         if key and device != host.mac:
             macs = try_parse(key, values[key])["mac"]
@@ -144,6 +165,7 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
             fields["hostname"] = host.name
         elif host.replaces:
             fields.pop("hostname", None)
+        fields = _confined(_with_values(fields, host), host, was_served=not _SERVED.isdisjoint(fields))
         if key is None:
             key = unused_key(RESERVATION + host.mac.hex(":"), taken)
             index.setdefault(host.mac, []).append(key)
@@ -151,6 +173,34 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
         given.add((key, kind))
         keys.append(key)
     return dual_stack.split(changes), keys
+
+
+def _with_values(fields: dict[str, Any], host: HostEdit) -> dict[str, Any]:
+    """Return a reservation's TOML table with the edit's ``values`` and ``options``."""
+    given = dict(host.values)
+    if host.options:
+        codes, before = set(map(code_of, host.options)), (fields | given).get(dhcp.OWN_OPTIONS.name) or {}
+        kept = {name: value for name, value in before.items() if code_of(name) not in codes}
+        given[dhcp.OWN_OPTIONS.name] = kept | {name: value for name, value in host.options.items() if value is not None}
+    return {name: value for name, value in (fields | given).items() if value or name not in given}
+
+
+def _confined(fields: dict[str, Any], host: HostEdit, *, was_served: bool) -> dict[str, Any]:
+    """Keep a reservation's key ``subnets`` in step with an edit.
+
+    Without that key, a host's options follow it into other subnets, where its routers and boot server are wrong.
+    """
+    is_concerned = host.subnet is not None or dhcp.IN_SUBNETS.name in fields
+    parsed = try_parse(RESERVATION, json.dumps(fields)) if is_concerned else None
+    if parsed is None:  # if it is invalid, validation names the fault
+        return fields
+    if subnets := parsed.get(dhcp.IN_SUBNETS.name):
+        has_left = isinstance(host.address, IPv4Address | IPv6Address) and all(host.address not in x for x in subnets)
+        return {name: value for name, value in fields.items() if name != dhcp.IN_SUBNETS.name} if has_left else fields
+    has_first_options = not was_served and not _SERVED.isdisjoint(fields) and len(_reserved(parsed)) == 1
+    if host.subnet is not None and (has_first_options or not _is_in(parsed, host.subnet)):
+        return fields | {dhcp.IN_SUBNETS.name: [str(host.subnet)]}
+    return fields
 
 
 def _reserved(fields: Mapping[str, Any]) -> list[Reserved]:
@@ -185,10 +235,10 @@ def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mappi
     key = f"{dhcp.SUBNET.name} {network}"
     fields: dict[str, Any] = json.loads(current[key]) if key in current else {"network": str(network)}
     options = fields.pop("options", {}) | fields.pop("options6", {})  # which are the same in an IPv6 subnet
-    for field, value in given.items():
-        name, code = SUBNET_FIELDS[field]
+    for argument, value in given.items():
+        name, code = SUBNET_FIELDS[argument]
         options = {option: each for option, each in options.items() if not _is_same(option, code, network)}
-        target, name = (fields, name) if name else (options, field.replace("_", "-"))
+        target, name = (fields, name) if name else (options, argument.replace("_", "-"))
         if value in ("", []):
             target.pop(name, None)
         else:

@@ -1,0 +1,98 @@
+"""Read the reservation that a request, or a row of an import, describes."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address, IPv6Network, ip_network
+from typing import Final
+
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
+from ...settings import dhcp
+from ...settings.addresses6 import is_ipv6
+from ...settings.options import is_option
+from ...settings.value_types import BadValue, excerpt
+from ...swarm import MAX_NAME_BYTES
+from ..shared_config import labels
+from ..shared_config.edits import HostEdit, Network, Reserved
+from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, mac_argument, string_argument
+from .rows import ETHERNET_SIZE, HOST_FIELDS
+
+_EMPTY: Final[tuple[object, ...]] = ("", [], {})
+
+
+def host_argument(arguments: Arguments) -> HostEdit:
+    """Read a device with its address, host name, subnet, boot settings, classes and options."""
+    device, name = device_argument(arguments), string_argument(arguments, "name", MAX_NAME_BYTES)
+    if not name.isascii() or " " in name:
+        raise RequestError(f"{name!r} is not a host name; use a to z, digits and hyphens, or make it the label")
+    address, subnet = reserved_argument(arguments), subnet_argument(arguments)
+    is_comparable = address and subnet and address.version == subnet.version and not isinstance(address, IPv6Network)
+    if is_comparable and subnet and address not in subnet:
+        raise RequestError(f"{address} is not in the subnet {subnet}")
+    return HostEdit(
+        device, address, name, is_duid=len(device) != ETHERNET_SIZE, subnet=subnet, values=_values(arguments),
+        options=_options(arguments),
+    )  # fmt: skip
+
+
+def _values(arguments: Arguments) -> dict[str, object]:
+    values = {}
+    for name, setting in HOST_FIELDS.items():
+        if (value := arguments.get(name)) is None:
+            continue
+        try:
+            if value not in _EMPTY:
+                setting.kind.read(value)
+        except BadValue as error:
+            raise RequestError(f"{'.'.join(map(str, (setting.name, *error.path)))}: {error}") from None
+        values[setting.name] = value
+    return values
+
+
+def _options(arguments: Arguments) -> dict[str, object]:
+    options = arguments.get("set_options", {})
+    if not isinstance(options, dict):
+        raise RequestError('"set_options" must be an object such as {"dns-servers": "10.0.0.53"}')
+    _values({dhcp.OWN_OPTIONS.name: {name: value for name, value in options.items() if value is not None}})
+    if unknown := [name for name in options if not is_option(name)]:
+        raise RequestError(f"{excerpt(unknown[0])} is not a DHCP option")
+    return options
+
+
+def label_argument(arguments: Arguments) -> str | None:
+    """Read the argument ``label``; "" removes a label, and None leaves it."""
+    if arguments.get("label") is None:
+        return None
+    label = " ".join(string_argument(arguments, "label", labels.MAX_LENGTH).split())
+    if any(char < " " or "\x7f" <= char <= "\x9f" or "\ud800" <= char <= "\udfff" for char in label):
+        raise RequestError('"label" must be text without control characters')
+    return label
+
+
+def device_argument(arguments: Arguments) -> bytes:
+    """Read the argument ``mac`` of a reservation, which may also be a DUID."""
+    return read_duid(string_argument(arguments, "mac", MAX_SUBJECT)) or mac_argument(arguments, "mac")
+
+
+def subnet_argument(arguments: Arguments) -> Network | None:
+    """Read the argument ``subnet``, which selects one of a device's reservations."""
+    given = string_argument(arguments, "subnet", MAX_SEARCH).strip()
+    try:
+        subnet = ip_network(given, strict=False) if "/" in given else None
+    except ValueError:
+        subnet = None
+    if given and subnet is None:
+        raise RequestError('"subnet" must be a network such as 10.0.5.0/24')
+    return subnet
+
+
+def reserved_argument(arguments: Arguments) -> Reserved | None:
+    """Read the argument ``address`` of a reservation: an IPv4 or IPv6 address, or a prefix to delegate."""
+    given = arguments.get("address")
+    if given in (None, ""):
+        return None
+    if not is_ipv6(given):
+        return IPv4Address(address_argument(arguments, "address"))
+    found = read_prefix(string_argument(arguments, "address", MAX_SUBJECT))
+    if found is None:
+        raise RequestError('"address" must be an IP address such as 2001:db8:1::5, or a prefix such as 2001:db8::/56')
+    return found if found.num_addresses > 1 else found.network_address
