@@ -59,6 +59,7 @@ class NodeConfig:
 
     ``software``, ``name``: the program version and node name that peers display.
     ``keys``: the keys for peer authentication, or None.
+    ``server_duid``: the DUID of a DHCPv6 server that this node, perhaps with its partners, replaces.
     ``without``: safety mechanisms to disable in the simulator.
     """
 
@@ -87,6 +88,7 @@ class NodeConfig:
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
     fqdn_policy: FqdnPolicy = field(default_factory=FqdnPolicy)
     lone_start_s: float = 0.0
+    server_duid: bytes = b""
 
     def __post_init__(self) -> None:
         if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:

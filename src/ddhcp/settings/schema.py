@@ -12,6 +12,7 @@ from ..primitives.identifiers import Address
 from ..swarm import MAX_NAME_BYTES, MULTICAST_PORT, UNICAST_PORT
 from . import dhcp, failover, names
 from .addresses import NETWORK, AddressRange
+from .duid import DUID
 from .durations import Seconds
 from .families import networks4, networks6
 from .hook_events import EVENT_NAMES
@@ -92,6 +93,11 @@ IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
 ROUTE_PREFIXES = Setting(
     "dhcp.route-prefixes", BOOLEAN, False,
     "Keep a kernel route to each delegated prefix, on a server that is also the router. Needs CAP_NET_ADMIN",
+)  # fmt: skip
+SERVER_DUID: Setting[bytes | None] = Setting(
+    "dhcp.server-duid", DUID, None,
+    "DUID of the DHCPv6 server that ddhcp replaces, so that its clients can renew. Partners may have the same one",
+    "none", example="00:03:00:01:02:00:5e:10:00:53",
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
@@ -414,7 +420,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
-    *dhcp.SETTINGS, ROUTE_PREFIXES,
+    *dhcp.SETTINGS, ROUTE_PREFIXES, SERVER_DUID,
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.

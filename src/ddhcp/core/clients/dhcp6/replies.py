@@ -125,7 +125,8 @@ class Replies6(Component):
         granted: list[Association] | None = None,
     ) -> None:  # fmt: skip
         request, event = transaction.request, transaction.event
-        payload = build_reply(request, kind, self.server_id, ias, options, status)
+        inherited = b"" if self._peers.partners else self._context.config.server_duid  # Advertises must differ
+        payload = build_reply(request, kind, request.server_id or inherited or self.server_id, ias, options, status)
         self._context.count("dhcp6.send_pkg")
         self._context.count("dhcp6.send_reply" if kind == c.REPLY else "dhcp6.send_advertise")
         binding = granted[0].slot if granted is not None and len(granted) == 1 else None

@@ -108,11 +108,13 @@ class Server6(Component):
     def _admit(self, transaction: Transaction, now: float) -> None:
         request, client = transaction.request, transaction.client
         server_id = request.server_id
-        if server_id and server_id != self._replies.server_id:
+        if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
                 self.associations.on_other_server_chosen(transaction, now)
             return
+        if request.kind == c.RENEW and self._is_for_all_partners(request):
+            request.kind = c.REBIND  # whose rules make it safe for several servers to answer
         port = self._policies.trusted_port(request)
         is_routed = request.link_address != 0
         next_hop = request.relays[-1].peer_address if request.relays and not is_routed else transaction.event.source
@@ -143,6 +145,10 @@ class Server6(Component):
             transaction.commits = request.kind != c.SOLICIT
             self._replies.bindings(transaction, now)
 
+    def _is_for_all_partners(self, request: Message) -> bool:
+        """Return whether partners may answer a message too: it names no server, or the one that all of them replace."""
+        return bool(self._peers.partners) and request.server_id != self._replies.server_id
+
     def _ignore(self, transaction: Transaction, reason: str, now: float) -> None:
         request = transaction.request
         self._context.count(f"dhcp6.drop.{reason}")
@@ -160,7 +166,7 @@ class Server6(Component):
 
     def _on_binding(self, transaction: Transaction, now: float) -> None:
         request, plan = transaction.request, self._leases.plan
-        if not request.server_id and self._peers.partners and transaction.is_preferred and transaction.began_at == now:
+        if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
             slots = [
@@ -168,6 +174,8 @@ class Server6(Component):
                 *client.reserved.values(),
             ]
             transaction.is_preferred = not slots or self._load_balancer.is_preferred(transaction.duid, slots[0], now)
+        if request.kind == c.REQUEST and self._is_for_all_partners(request) and not transaction.is_preferred:
+            return  # each partner would bind an address
         if request.kind == c.SOLICIT:  # if every server committed, each would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
             # Partners whose ranges differ may disagree about who is preferred.
