@@ -20,9 +20,10 @@ from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
 from ._request import MAX_CLIENT_ID, REASONS, binding_identity, hardware_identity, identity, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
-from ._suboptions import suboptions, vendor_identifying
+from ._suboptions import BY_ENTERPRISE, suboption_at, suboptions, vendor_identifying
 
 __all__ = [
+    "BY_ENTERPRISE",
     "FORBIDDEN_NAMES",
     "MAX_CLIENT_ID",
     "MIN_REPLY",
@@ -66,6 +67,7 @@ __all__ = [
     "read_u32",
     "route_gateways",
     "routes_through",
+    "suboption_at",
     "suboptions",
     "udp_frame",
     "vendor_identifying",

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from .constants import OPT_RELAY_AGENT
+
 _ENTERPRISE_SIZE = 4
+BY_ENTERPRISE = (124, 125)  # options that are divided by enterprise number (RFC 3925)
 
 
 def suboptions(data: bytes, *, has_pad_and_end: bool = False) -> dict[int, bytes]:
@@ -41,3 +44,15 @@ def vendor_identifying(data: bytes) -> dict[int, bytes]:
         found[enterprise] = found.get(enterprise, b"") + data[start:end]
         position = end
     return found
+
+
+def suboption_at(code: int, data: bytes | None, path: tuple[int, ...]) -> bytes | None:
+    """Follow a path of sub-option codes into ``data``, the value of option ``code``. Return None if one is missing."""
+    for depth, step in enumerate(path):
+        if data is None:
+            break
+        if code in BY_ENTERPRISE:
+            data = (suboptions(data) if depth else vendor_identifying(data)).get(step)
+        else:
+            data = suboptions(data, has_pad_and_end=code != OPT_RELAY_AGENT).get(step)
+    return data

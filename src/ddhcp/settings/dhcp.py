@@ -11,7 +11,7 @@ from ..core.ipv6.prefix import Range6
 from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, ROUTER, SOURCE, AddressRange
 from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, EitherFamily, PrefixPool
 from .durations import LeaseTime, Seconds
-from .option_match import SENT
+from .option_match import PORT, SENT, Port
 from .options import OPTION_NAME, OPTIONS
 from .options6 import OPTION_NAME6, OPTIONS6
 from .setting import Entries, Setting
@@ -311,11 +311,11 @@ USER_CLASS: Setting[tuple[str, ...]] = Setting(
 MAC_PREFIX: Setting[_Names] = Setting(
     "mac-prefix", OneOrMore(PARTIAL_MAC, MAX_NAMES), (), "Match a prefix of the MAC address"
 )
-CIRCUIT_ID: Setting[_Names] = Setting(
-    "circuit-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the relay agent's circuit ID (option 82)"
+CIRCUIT_ID: Setting[tuple[Port, ...]] = Setting(
+    "circuit-id", OneOrMore(PORT, MAX_NAMES), (), "Match the relay agent's circuit ID (option 82)"
 )
-REMOTE_ID: Setting[_Names] = Setting(
-    "remote-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the relay agent's remote ID (option 82)"
+REMOTE_ID: Setting[tuple[Port, ...]] = Setting(
+    "remote-id", OneOrMore(PORT, MAX_NAMES), (), "Match the relay agent's remote ID (option 82)"
 )
 CLASS_SENDS: Setting[Mapping[str, list[object]]] = Setting(
     "sends",

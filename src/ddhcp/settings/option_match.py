@@ -1,16 +1,24 @@
-"""The ``sends`` criterion of client classes: match any option by value or prefix."""
+"""The criteria of client classes that take wildcards: ``sends``, ``circuit-id`` and ``remote-id``."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TypeGuard
 
 from ..control_protocol.options import encode_given
-from ..core.policy import Sent
-from .addresses import OCTETS
+from ..core.definitions.client_class import Pattern, Sent
+from ..dhcp import BY_ENTERPRISE
+from ..dhcp.constants import OPT_RELAY_AGENT, RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
+from .addresses import MAX_OCTETS, OCTETS
 from .options import code_of
 from .value_types import BadValue, excerpt
 
-_ANY = "*"  # trailing wildcard
+MAX_PATH = 3  # levels of sub-options: as many as an enterprise's nested options need
+ANY, ANY_BYTE = "*", "??"  # the first at either end of a value, the second within hexadecimal bytes
+_PREFIXES = ("text:", "hex:")
+_PORT_NAMES = {"circuit-id": RELAY_CIRCUIT_ID, "remote-id": RELAY_REMOTE_ID}
+Port = bytes | str  # an exact identifier, or one with wildcards as it was written
 
 
 class _SentOptions:
@@ -21,7 +29,7 @@ class _SentOptions:
     def read(self, value: object) -> Mapping[str, list[object]]:
         if not isinstance(value, dict):
             raise BadValue(f'{excerpt(value)} is not a table of options; write it as {{ vendor-class = "PXEClient*" }}')
-        found = {name: given if isinstance(given, list) else [given] for name, given in value.items()}
+        found = dict(_flattened(value, MAX_PATH))
         for name, values in found.items():
             try:
                 conditions({name: values})
@@ -33,30 +41,129 @@ class _SentOptions:
         raise BadValue(f"{excerpt(text)} can only be set in a file")
 
     def describe(self) -> str:
-        return "a table of option names and values; `text*` matches a prefix, `*text*` a substring"
+        return "a table of options, or sub-options such as `175.19`, and values; `*` at either end is a wildcard"
+
+
+class _Port:
+    """Setting type for a relay agent's circuit or remote identifier in a client class."""
+
+    metavar = OCTETS.metavar
+
+    def read(self, value: object) -> Port:
+        return self.parse(value) if isinstance(value, str) else OCTETS.read(value)
+
+    def parse(self, text: str) -> Port:
+        if not _has_wildcard(text):
+            return OCTETS.parse(text)
+        _criterion(OPT_RELAY_AGENT, (RELAY_CIRCUIT_ID,), [text])
+        return text
+
+    def describe(self) -> str:
+        return f"1 to {MAX_OCTETS} bytes in hexadecimal, or `text:` and text; `*` at either end is a wildcard"
+
+
+def _flattened(table: Mapping[str, object], levels: int) -> Iterator[tuple[str, list[object]]]:
+    """Join the keys of nested tables, which is how TOML reads a key such as 175.19 without quotes."""
+    for name, given in table.items():
+        if isinstance(given, dict) and given and levels:
+            yield from ((f"{name}.{inner}", values) for inner, values in _flattened(given, levels - 1))
+        else:
+            yield name, given if isinstance(given, list) else [given]
 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
     """Convert a client class's ``sends`` table to the core's match conditions. Raises ValueError."""
-    found = []
-    for name, given in options.items():
-        code, values, prefixes = code_of(name), list[bytes](), list[bytes]()
-        substrings: list[bytes] = []
-        for each in given:
-            if isinstance(each, str) and len(each) > 2 and each[0] == each[-1] == _ANY:
-                substrings.append(_pattern_bytes(each[1:-1]))
-            elif isinstance(each, str) and each.endswith(_ANY):
-                prefixes.append(_pattern_bytes(each.removesuffix(_ANY)))
-            else:
-                values.append(encode_given(code, each))
-        if not given or not all(values):
-            raise BadValue(f'has an empty value; "{_ANY}" stands for any')
-        found.append(Sent(code, tuple(values), tuple(prefixes), tuple(substrings)))
-    return tuple(found)
+    return tuple(_criterion(*_place(name), given) for name, given in options.items())
 
 
-def _pattern_bytes(text: str) -> bytes:
-    return OCTETS.parse(text) if text.startswith(("text:", "hex:")) else text.encode()
+def exact_ports(given: Sequence[Port]) -> tuple[bytes, ...]:
+    """Return a class's circuit or remote identifiers, unless :func:`port_conditions` has to match them."""
+    exact = tuple(each for each in given if isinstance(each, bytes))
+    return exact if len(exact) == len(given) else ()
+
+
+def port_conditions(circuit_ids: Sequence[Port], remote_ids: Sequence[Port]) -> tuple[Sent, ...]:
+    """Return a match condition for each list of relay identifiers that has a wildcard."""
+    lists = {RELAY_CIRCUIT_ID: circuit_ids, RELAY_REMOTE_ID: remote_ids}
+    return tuple(_criterion(OPT_RELAY_AGENT, (code,), x) for code, x in lists.items() if x and not exact_ports(x))
+
+
+def _place(name: str) -> tuple[int, tuple[int, ...]]:
+    """Split a key of ``sends`` into an option's code and the path to its sub-option."""
+    if name in _PORT_NAMES:
+        return OPT_RELAY_AGENT, (_PORT_NAMES[name],)
+    option, *steps = name.split(".")
+    code = code_of(option)
+    if len(steps) > MAX_PATH or not all(re.fullmatch(r"[0-9]{1,10}", step) for step in steps):
+        raise BadValue(f"is not a sub-option; write up to {MAX_PATH} numbers after the option, as in 175.19")
+    path = tuple(map(int, steps))
+    enterprises = 1 if code in BY_ENTERPRISE else 0
+    if any(step >> (32 if at < enterprises else 8) for at, step in enumerate(path)):
+        raise BadValue("has a number that is too large; sub-option codes range from 0 to 255")
+    return code, path
+
+
+def _criterion(code: int, path: tuple[int, ...], given: Sequence[object]) -> Sent:
+    values, prefixes, substrings = list[bytes](), list[bytes](), list[bytes]()
+    patterns: list[Pattern] = []
+    for each in given:
+        if not _has_wildcard(each):
+            values.append(_suboption_bytes(each) if path else encode_given(code, each))
+            continue
+        has_any_start, middle, has_any_end = _split(each)
+        if _has_any_byte(middle) or not has_any_end:
+            patterns.append(Pattern(*_pieces(middle), has_any_start, has_any_end))
+        else:
+            (substrings if has_any_start else prefixes).append(_bytes(middle))
+    if not given or not all(values):
+        raise BadValue(f'has an empty value; "{ANY}" stands for any')
+    return Sent(code, tuple(values), tuple(prefixes), tuple(substrings), tuple(patterns), path)
+
+
+def _has_wildcard(value: object) -> TypeGuard[str]:
+    if not isinstance(value, str):
+        return False
+    has_any_start, middle, has_any_end = _split(value)
+    return has_any_start or has_any_end or _has_any_byte(middle)
+
+
+def _split(text: str) -> tuple[bool, str, bool]:
+    """Return whether a value begins with "*", before or after its prefix; the rest; and whether it ends with "*"."""
+    rest = text.removesuffix(ANY)
+    start = re.match(r"(text:|hex:|)\*", rest)
+    middle = start[1] + rest[start.end() :] if start else rest
+    return start is not None, "" if middle in _PREFIXES else middle, rest != text
+
+
+def _has_any_byte(text: str) -> bool:
+    return text.startswith("hex:") and ANY_BYTE in text
+
+
+def _pieces(text: str) -> tuple[int, tuple[tuple[int, bytes], ...]]:
+    """Return the size of a value, and its parts between the wildcard bytes with their offsets."""
+    if not _has_any_byte(text):
+        return len(_bytes(text)), ((0, _bytes(text)),)
+    size, pieces, at = len(_bytes(text.replace(ANY_BYTE, "00"))), [], 0
+    for part in text.removeprefix("hex:").split(ANY_BYTE):
+        if digits := part.strip(":- "):
+            pieces.append((at, OCTETS.parse(digits)))
+            at += len(pieces[-1][1])
+        at += 1
+    return size, tuple(pieces)
+
+
+def _bytes(text: str) -> bytes:
+    return OCTETS.parse(text) if text.startswith(_PREFIXES) else text.encode()
+
+
+def _suboption_bytes(value: object) -> bytes:
+    """Encode the value of a sub-option, whose type only its vendor knows."""
+    if isinstance(value, bytes | str):
+        return value if isinstance(value, bytes) else _bytes(value)
+    if isinstance(value, int) and 0 <= value <= 0xFF:
+        return bytes((value,))
+    raise BadValue(f'{excerpt(value)} is neither text nor one byte; write longer numbers as "hex:01:02"')
 
 
 SENT = _SentOptions()
+PORT = _Port()

@@ -17,7 +17,7 @@ from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
 from .families import networks4, networks6
-from .option_match import conditions
+from .option_match import conditions, exact_ports, port_conditions
 from .options import IPV6_PART, ipv4_part
 from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
@@ -359,14 +359,15 @@ def _reservation(entry: Entry) -> core.Reservation:
 
 
 def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
+    circuit_ids, remote_ids = entry.get(dhcp.CIRCUIT_ID), entry.get(dhcp.REMOTE_ID)
     return core.ClientClass(
         name=entry.get(dhcp.CLASS_NAME),
         vendor_prefixes=_all_bytes(entry.get(dhcp.VENDOR_CLASS)),
         user_classes=_all_bytes(entry.get(dhcp.USER_CLASS)),
         mac_prefixes=entry.get(dhcp.MAC_PREFIX),
-        circuit_ids=entry.get(dhcp.CIRCUIT_ID),
-        remote_ids=entry.get(dhcp.REMOTE_ID),
-        sent=conditions(entry.get(dhcp.CLASS_SENDS)),
+        circuit_ids=exact_ports(circuit_ids),
+        remote_ids=exact_ports(remote_ids),
+        sent=conditions(entry.get(dhcp.CLASS_SENDS)) + port_conditions(circuit_ids, remote_ids),
         subnets=_networks(entry.get(dhcp.IN_SUBNETS)),
         subnets6=_prefixes(entry.get(dhcp.IN_SUBNETS)),
         is_assigned=entry.get(dhcp.CLASS_NAME) in assigned,

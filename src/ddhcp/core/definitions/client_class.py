@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ...dhcp.constants import OPT_RELAY_AGENT
 from ..errors import ConfigError
 from ..ipv6.prefix import Prefix, Range6
 from .network import AddressRange, Network
@@ -16,13 +17,41 @@ KNOWN = "known"  # the class of all hosts that have a reservation
 
 
 @dataclass(frozen=True, slots=True)
+class Pattern:
+    """A run of ``size`` bytes, of which ``pieces`` are fixed at their offsets. More bytes may precede or follow it."""
+
+    size: int
+    pieces: tuple[tuple[int, bytes], ...]
+    has_any_start: bool
+    has_any_end: bool
+
+    def matches(self, value: bytes) -> bool:
+        """Return whether an option's value fits the pattern."""
+        spare = len(value) - self.size
+        starts = range(0 if self.has_any_end else spare, (spare if self.has_any_start else 0) + 1) if spare >= 0 else ()
+        return any(all(value.startswith(piece, start + at) for at, piece in self.pieces) for start in starts)
+
+
+@dataclass(frozen=True, slots=True)
 class Sent:
-    """A client class criterion: an option equals, starts with (``beginnings``) or contains (``parts``) a value."""
+    """A client class criterion: an option equals, starts with (``beginnings``) or contains (``parts``) a value.
+
+    ``patterns``: further alternatives.
+    ``path``: the codes that lead to a sub-option, which is tested instead. In options 124 and 125 the first is an
+    enterprise number. Sub-options of option 82 count only if they are trusted.
+    """
 
     code: int
     values: tuple[bytes, ...] = ()
     beginnings: tuple[bytes, ...] = ()
     parts: tuple[bytes, ...] = ()
+    patterns: tuple[Pattern, ...] = ()
+    path: tuple[int, ...] = ()
+
+    @property
+    def is_from_relay(self) -> bool:
+        """Whether the criterion tests a sub-option of option 82."""
+        return self.code == OPT_RELAY_AGENT and bool(self.path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +93,11 @@ class ClientClass:
         """Whether the class has match criteria, rather than being assigned only by reservations."""
         sent = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
         return any((*sent, self.sent, self.any_of, self.all_of, self.none_of))
+
+    @property
+    def tests_relay(self) -> bool:
+        """Whether membership depends on sub-options of option 82."""
+        return bool(self.circuit_ids or self.remote_ids) or any(each.is_from_relay for each in self.sent)
 
     def __post_init__(self) -> None:
         criteria = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from ....dhcp import Message
+from ....dhcp import Message, suboption_at
 from ....dhcp import constants as c
 from ...policy import KNOWN, ClientClass, Reservation, Sent
 
@@ -53,15 +53,25 @@ def _matches(each: ClientClass, request: Message, relay: Mapping[int, bytes]) ->
         return False
     if each.user_classes and not any(value in each.user_classes for value in request.user_classes):
         return False
-    if not all(_was_sent(option, request) for option in each.sent):
+    if not all(_was_sent(option, request, relay) for option in each.sent):
         return False
     if each.circuit_ids and relay.get(c.RELAY_CIRCUIT_ID) not in each.circuit_ids:
         return False
     return not each.remote_ids or relay.get(c.RELAY_REMOTE_ID) in each.remote_ids
 
 
-def _was_sent(option: Sent, request: Message) -> bool:
-    value = request.options.get(option.code)
+def _was_sent(option: Sent, request: Message, relay: Mapping[int, bytes]) -> bool:
+    value = _tested_value(option, request, relay)
     if value is None:
         return False
-    return value in option.values or value.startswith(option.beginnings) or any(part in value for part in option.parts)
+    if value in option.values or value.startswith(option.beginnings) or any(part in value for part in option.parts):
+        return True
+    return any(pattern.matches(value) for pattern in option.patterns)
+
+
+def _tested_value(option: Sent, request: Message, relay: Mapping[int, bytes]) -> bytes | None:
+    if not option.path:
+        return request.options.get(option.code)
+    if option.is_from_relay:  # in DHCPv6, an identifier that the relay has not sent is empty
+        return suboption_at(option.code, relay.get(option.path[0]) or None, option.path[1:])
+    return suboption_at(option.code, request.options.get(option.code), option.path)

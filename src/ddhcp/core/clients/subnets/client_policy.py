@@ -94,7 +94,7 @@ class PolicyResolver(Component):
     def configure(self) -> None:
         """Apply the configured subnets, classes and reservations. Call :meth:`refresh` afterwards."""
         self._policy = self._context.config.policy
-        self._uses_relay_info = any(x.circuit_ids or x.remote_ids for x in self._policy.classes) or any(
+        self._uses_relay_info = any(each.tests_relay for each in self._policy.classes) or any(
             host.circuit_ids or host.remote_ids for host in self._policy.hosts.special
         )
         self.replan()
