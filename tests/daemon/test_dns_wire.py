@@ -13,9 +13,11 @@ import dns.edns
 import dns.flags
 import dns.message
 import dns.name
+import dns.opcode
 import dns.rcode
 import dns.rrset
 import dns.tsig
+import dns.update
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -71,7 +73,7 @@ def test_every_spelling_gets_the_current_answer(data: st.DataObject) -> None:
         assert response.rcode() == (dns.rcode.NOERROR if exists else dns.rcode.NXDOMAIN)
         assert response.flags & ~0xF == dns.flags.QR | dns.flags.AA | query.flags & dns.flags.RD
         assert response.question[0].name.labels == query.question[0].name.labels
-        assert (response.edns, response.ednsflags, len(response.options)) == (query.edns, 0, 0)
+        assert (response.edns, response.ednsflags, len(response.options)) == (query.edns, query.ednsflags, 0)
         (rrset,) = response.answer + response.authority
         owner = dns.name.from_text(name)
         assert (rrset.name, rrset.ttl) == ((owner, TTL_S) if expected else (owner.parent(), NEGATIVE_TTL_S))
@@ -115,6 +117,25 @@ MALFORMED = {
 def test_a_malformed_query_is_a_format_error(fault: str) -> None:
     for message in MALFORMED[fault]:
         assert dns.message.from_wire(respond(ZONES, message, is_tcp=False) or b"").rcode() == dns.rcode.FORMERR
+
+
+def erroneous_requests():
+    notify, update = dns.message.make_query("home.example", "SOA"), dns.update.UpdateMessage("home.example")
+    notify.set_opcode(dns.opcode.NOTIFY)
+    for label in LABELS:
+        update.add(label, 60, "A", "10.0.0.10")
+    with_signature, without_question = dns.message.make_query("pc.home.example", "A"), dns.message.QueryMessage()
+    with_signature.use_tsig(dns.tsig.Key("key", b"secret"))
+    yield from ((notify, "NOTIMP"), (update, "NOTIMP"), (with_signature, "FORMERR"), (without_question, "FORMERR"))
+    yield dns.message.make_query("example.org", "A"), "REFUSED"
+
+
+@pytest.mark.parametrize(("query", "rcode"), list(erroneous_requests()))
+def test_an_error_keeps_the_question_and_edns(query, rcode):
+    query.use_edns(0, dns.flags.DO)
+    response = dns.message.from_wire(respond(ZONES, query.to_wire(), is_tcp=False))
+    assert (dns.rcode.to_text(response.rcode()), response.opcode()) == (rcode, query.opcode())
+    assert (response.question, response.edns, response.ednsflags) == (query.question, 0, dns.flags.DO)
 
 
 def test_the_longest_name_and_any_byte_in_a_label_are_read() -> None:

@@ -16,12 +16,9 @@ def respond(zones: Zones, message: bytes, *, is_tcp: bool) -> bytes | None:
     flags = int.from_bytes(message[2:4])
     if len(message) < wire.HEADER.size or flags & wire.QR:  # answering a response could start a loop
         return None
-    if flags & wire.OPCODE:
-        return wire.write_rejection(message, wire.NOTIMP)
-    try:
-        query = wire.read_query(message)
-    except wire.Malformed:
-        return wire.write_rejection(message, wire.FORMERR)
+    query = wire.read_query(message)
+    if flags & wire.OPCODE or query.is_malformed:
+        return wire.write_response(query, wire.NOTIMP if flags & wire.OPCODE else wire.FORMERR)
     return _answer(zones, query, MAX_TCP_BYTES if is_tcp else query.udp_bytes)
 
 

@@ -1,4 +1,4 @@
-"""Read DNS queries and write responses (RFC 1035 4, RFC 6891 6).
+"""Read DNS queries and write responses (RFC 1035 4, RFC 6891 6, RFC 3225 3).
 
 A server of five record types needs little of the format, and a general DNS library takes twenty times the CPU time.
 """
@@ -19,7 +19,10 @@ QR, OPCODE, AA, TC, RD = 0x8000, 0x7800, 0x0400, 0x0200, 0x0100  # in the header
 MAX_UDP_BYTES = 1232  # with EDNS; avoids fragmentation
 PLAIN_UDP_BYTES = 512
 HEADER = struct.Struct("!6H")  # id, flags, and the sizes of the four sections
-_MAX_QUERY_RECORDS = 2  # an OPT record, and the SOA record of an IXFR; bounds the cost of parsing
+_MAX_QUERY_RECORDS = 2  # an OPT record, and the SOA record of an IXFR
+_MAX_SCANNED = 32  # questions and records, in search of the OPT record; bounds the cost of parsing
+_DO = 0x8000  # in the TTL of an OPT record
+_UPDATE = 5 << 11  # opcode
 _MAX_LABEL_BYTES, _MAX_NAME_BYTES = 63, 255
 _POINTER = 0xC000
 _QUESTION = struct.Struct("!HH")  # after the name: type and class
@@ -27,47 +30,65 @@ _RECORD = struct.Struct("!HHIH")  # after the name: type, class, TTL, and the si
 _SOA_NUMBERS = struct.Struct("!5I")  # serial, refresh, retry, expire, negative TTL
 
 
-class Malformed(ValueError):
-    """The message is not a query that this server can read."""
+class _Malformed(ValueError):
+    """The rest of the message cannot be read."""
 
 
 @dataclass(slots=True)
 class Query:
-    """A standard query.
+    """As much of a request as could be read, since even an error repeats its question and OPT record.
 
-    ``question``: that section as it was sent, since resolvers check the case of the name. ``edns_version``: -1 without
-    EDNS. ``udp_bytes``: the largest response that may be sent over UDP.
+    ``question``: that section as it was sent, since resolvers check the case of the name; empty if it is unreadable.
+    ``edns_version``: -1 without EDNS. ``edns_flags``: those to repeat. ``udp_bytes``: the largest response that may be
+    sent over UDP.
     """
 
     number: int
     flags: int
-    question: bytes
-    name: Labels
-    rdtype: int
-    rdclass: int
+    question: bytes = b""
+    name: Labels = ()
+    rdtype: int = 0
+    rdclass: int = 0
     edns_version: int = -1
+    edns_flags: int = 0
     udp_bytes: int = PLAIN_UDP_BYTES
+    is_malformed: bool = False
 
 
 def read_query(message: bytes) -> Query:
-    """Parse a query. EDNS options, such as cookies, are ignored (RFC 6891 6.1.2). Raises :class:`Malformed`."""
+    """Parse a request that has a whole header. EDNS options, such as cookies, are ignored (RFC 6891 6.1.2)."""
+    number, flags, questions, answers, authorities, additional = HEADER.unpack_from(message)
+    query, records, end = Query(number, flags), answers + authorities + additional, HEADER.size
     try:
-        number, flags, questions, answers, authorities, additional = HEADER.unpack_from(message)
-        records = answers + authorities + additional
-        if questions != 1 or records > _MAX_QUERY_RECORDS:
-            raise Malformed("wrong number of records")
-        name, at = _read_labels(message.lower(), HEADER.size)  # no length is a capital letter
-        if message[at]:
-            raise Malformed("the first name has nothing to point to")
-        end = at + 1 + _QUESTION.size
-        query = Query(number, flags, message[HEADER.size : end], name, *_QUESTION.unpack_from(message, at + 1))
-        for index in range(records):
+        if questions == 1:
+            end = _read_question(message, query)
+        else:
+            for _ in range(min(questions, _MAX_SCANNED)):
+                end = _skip_name(message, end) + _QUESTION.size
+        for index in range(min(records, _MAX_SCANNED)):
             end = _read_record(message, end, query, is_additional=index >= answers + authorities)
-    except (IndexError, struct.error):
-        raise Malformed("too short") from None
-    if end != len(message):
-        raise Malformed("wrong length")
+    except (IndexError, struct.error, _Malformed):
+        query.is_malformed = True
+    if questions != 1 or records > _MAX_QUERY_RECORDS or end != len(message):
+        query.is_malformed = True
     return query
+
+
+def _read_question(message: bytes, query: Query) -> int:
+    """Apply the only question to ``query``. Returns where it ends."""
+    query.name, at = _read_labels(message.lower(), HEADER.size)  # no length is a capital letter
+    if message[at]:
+        raise _Malformed("the first name has nothing to point to")
+    query.rdtype, query.rdclass = _QUESTION.unpack_from(message, at + 1)
+    end = at + 1 + _QUESTION.size
+    if query.flags & OPCODE != _UPDATE or (query.rdtype, query.rdclass) == (SOA, IN):  # RFC 2136 2.3: it names a zone
+        query.question = message[HEADER.size : end]
+    return end
+
+
+def _skip_name(message: bytes, start: int) -> int:
+    at = _read_labels(message, start)[1] if message[start] else start
+    return at + (2 if message[at] else 1)
 
 
 def _read_labels(message: bytes, start: int) -> tuple[Labels, int]:
@@ -76,21 +97,20 @@ def _read_labels(message: bytes, start: int) -> tuple[Labels, int]:
     while 0 < (size := message[at]) <= _MAX_LABEL_BYTES:
         labels.append(message[at + 1 : (at := at + 1 + size)])
     if 0 < size < _POINTER >> 8 or at - start >= _MAX_NAME_BYTES:
-        raise Malformed("a label or name is too long")
+        raise _Malformed("a label or name is too long")
     return tuple(labels), at
 
 
 def _read_record(message: bytes, start: int, query: Query, *, is_additional: bool) -> int:
     """Apply an OPT record to ``query``, or skip another record. Returns where it ends."""
-    at = _read_labels(message, start)[1] if message[start] else start
-    at += 2 if message[at] else 1
+    at = _skip_name(message, start)
     rdtype, rdclass, ttl, size = _RECORD.unpack_from(message, at)
     if rdtype == OPT:
-        if not is_additional or message[start] or query.edns_version >= 0:
-            raise Malformed("a misplaced OPT record")
-        query.edns_version, query.udp_bytes = ttl >> 16 & 0xFF, max(PLAIN_UDP_BYTES, min(MAX_UDP_BYTES, rdclass))
+        query.is_malformed |= not is_additional or bool(message[start]) or query.edns_version >= 0
+        query.edns_version, query.edns_flags = ttl >> 16 & 0xFF, ttl & _DO
+        query.udp_bytes = max(PLAIN_UDP_BYTES, min(MAX_UDP_BYTES, rdclass))
     elif rdtype == TSIG:
-        raise Malformed("a signature that cannot be verified")
+        query.is_malformed = True  # a signature that cannot be verified
     end: int = at + _RECORD.size + size
     return end
 
@@ -123,13 +143,7 @@ def write_response(
 ) -> bytes:
     """Encode the response to a query from encoded records. It has an OPT record if the query had one."""
     has_edns = query.edns_version >= 0
-    flags |= QR | query.flags & RD | rcode & 0xF
-    header = HEADER.pack(query.number, flags, 1, len(answers), len(authorities), has_edns)
-    opt = b"\0" + _RECORD.pack(OPT, MAX_UDP_BYTES, rcode >> 4 << 24, 0) if has_edns else b""
+    flags |= QR | query.flags & (OPCODE | RD) | rcode & 0xF
+    header = HEADER.pack(query.number, flags, bool(query.question), len(answers), len(authorities), has_edns)
+    opt = b"\0" + _RECORD.pack(OPT, MAX_UDP_BYTES, rcode >> 4 << 24 | query.edns_flags, 0) if has_edns else b""
     return b"".join((header, query.question, *answers, *authorities, opt))
-
-
-def write_rejection(message: bytes, rcode: int) -> bytes:
-    """Encode the response to a message of which only the header was read."""
-    number, flags, *_ = HEADER.unpack_from(message)
-    return HEADER.pack(number, QR | flags & (OPCODE | RD) | rcode, 0, 0, 0, 0)
