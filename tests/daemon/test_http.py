@@ -545,7 +545,8 @@ def test_bad_token_files(tmp_path: Path, content: bytes | None, mode: int, words
     ("text", "tokens"),
     [
         (f"{TOKEN}\n", {TOKEN: "token"}),
-        (f"#{TOKEN}\n", {f"#{TOKEN}": "token"}),
+        (f"#{TOKEN}\n", {}),
+        (f"{TOKEN} #for-the-monitoring-host\n", {TOKEN: "token"}),
         (f"# staff\r\n\r\nzoë:\t{TOKEN}  # laptop\r\n{READER}", {TOKEN: "zoë", READER: "token"}),
         (f"#ann {TOKEN}\n", {}),
         ("", {}),

@@ -1,9 +1,10 @@
-"""Read files of named HTTP access tokens: one ``NAME TOKEN`` or ``TOKEN`` per line."""
+"""Read files of named HTTP access tokens: one ``NAME TOKEN`` or ``TOKEN`` per line. ``#`` begins a comment."""
 
 from __future__ import annotations
 
 import hmac
 from collections.abc import Mapping
+from itertools import takewhile
 from pathlib import Path
 
 from ...console.errors import StartError
@@ -38,14 +39,10 @@ def read_tokens(path: str) -> Tokens:
         lines = [line.split() for line in decode(content).splitlines()]
     except UnicodeDecodeError:
         raise StartError(f"token file {path} is not plain text") from None
-    entries = {number: words for number, words in enumerate(lines, 1) if words}
-    if len(entries) == 1 and _is_token(only := " ".join(*entries.values())):
-        return {only: UNNAMED}  # the format of earlier releases, in which a token may start with "#"
     tokens: dict[str, str] = {}
-    for number, words in entries.items():
-        if words[0].startswith("#"):
+    for number, line in enumerate(lines, 1):
+        if not (words := list(takewhile(lambda word: not word.startswith("#"), line))):
             continue
-        words = words[: next((at for at, word in enumerate(words) if word == "#"), None)]
         name, token = words[0].removesuffix(":") if words[1:] else UNNAMED, words[-1]
         if len(words) > 2 or not _is_token(token) or not (0 < len(name) <= MAX_NAME and name.isprintable()):
             raise StartError(
