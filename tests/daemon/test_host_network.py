@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
+import subprocess
+import sys
 from ipaddress import IPv4Address
+from pathlib import Path
 
 import pytest
 from pyroute2 import IPRoute
 
+from ddhcp.daemon.links import host_network
 from ddhcp.daemon.links.host_network import default_gateway, detect_network_defaults, is_name_server, name_servers
 from ddhcp.daemon.links.interfaces import get_interface
 
@@ -56,17 +61,78 @@ def test_the_default_gateway_must_be_on_the_interface(uplink):
     assert default_gateway(index + 100) == 0
 
 
+NAME_SERVER = """
+import socket, sys
+with socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM) as sock:
+    sock.bind((sys.argv[1], 53))
+    print(flush=True)
+    while True:
+        query, source = sock.recvfrom(512)
+        sock.sendto(query[:2] + bytes.fromhex(sys.argv[2]) + query[4:], source)
+"""
+RECURSIVE, REFUSING = "8180", "8105"
+
+
+@contextlib.contextmanager
+def name_server(address, flags):
+    with subprocess.Popen([sys.executable, "-Sc", NAME_SERVER, address, flags], stdout=subprocess.PIPE) as process:
+        try:
+            process.stdout.readline()
+            yield
+        finally:
+            process.kill()
+
+
 def test_a_local_dns_server_is_detected_on_a_specific_or_wildcard_address(uplink):
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        sock.bind(("10.77.0.1", 53))
+    with name_server("10.77.0.1", RECURSIVE):
         assert [is_name_server(number(text)) for text in ("10.77.0.1", "10.78.0.1")] == [True, False]
         around = detect_network_defaults(get_interface("around0"))
         assert around.answers_at == (number("10.77.0.1"),)
     assert not is_name_server(number("10.77.0.1"))
-    for family, everywhere in ((socket.AF_INET, "0.0.0.0"), (socket.AF_INET6, "::")):
-        with socket.socket(family, socket.SOCK_DGRAM) as sock:
-            sock.bind((everywhere, 53))
+    for everywhere in ("0.0.0.0", "::"):
+        with name_server(everywhere, RECURSIVE):
             assert is_name_server(number("10.78.0.1"))
+
+
+def test_a_local_dns_server_that_does_not_recurse_is_no_resolver(uplink, monkeypatch):
+    monkeypatch.setattr(host_network, "LOCAL_ANSWER_S", 30)
+    monkeypatch.setattr(host_network, "name_servers", lambda: [number("10.77.0.1"), number("10.77.0.53")])
+    with name_server("0.0.0.0", REFUSING):
+        around = detect_network_defaults(get_interface("around0"))
+    assert (around.answers_at, around.name_servers) == ((), (number("10.77.0.53"),))
+    with name_server("::", REFUSING):
+        assert host_network.name_server_addresses6([1]) == ()
+
+
+def test_the_daemons_own_dns_port_is_no_resolver(uplink):
+    with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as sock:
+        sock.bind(("::", 53))
+        assert (is_name_server(number("10.77.0.1")), host_network.name_server_addresses6([1])) == (False, ())
+
+
+@pytest.mark.parametrize(
+    ("prefix_len", "default_via", "forwards", "is_reached"),
+    [
+        (32, "10.77.0.254", False, False),  # a tunnel
+        (32, None, True, False),
+        (24, "10.77.0.254", True, False),  # a bridge of containers
+        (24, "10.9.0.254", False, True),  # the main LAN, as seen from a VLAN
+        (24, None, True, True),  # another network of the clients' router
+    ],
+)
+def test_a_resolver_that_only_this_host_reaches_is_left_out(
+    uplink, monkeypatch, prefix_len, default_via, forwards, is_reached
+):
+    route, _ = uplink
+    other = socket.if_nametoindex("around0b")
+    route.addr("add", index=other, address="10.9.0.1", prefixlen=prefix_len)
+    route.route("replace", dst="10.9.0.53/32", oif=other)
+    if default_via:
+        route.route("add", dst="default", gateway=default_via)
+    Path("/proc/sys/net/ipv4/conf/around0/forwarding").write_text(str(int(forwards)))
+    monkeypatch.setattr(host_network, "name_servers", lambda: [number("10.9.0.53"), number("9.9.9.9")])
+    found = detect_network_defaults(get_interface("around0")).name_servers
+    assert found == (*[number("10.9.0.53")] * is_reached, number("9.9.9.9"))
 
 
 def test_ip_forwarding_is_detected(uplink):

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
+import os
+import socket
 import sys
+import time
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from ...core.events import Surroundings
-from .interfaces import Interface
+from ...core.state.limits import remember
+from .interfaces import Interface, get_interface, interface_with_address
+from .recursion import DOMAIN_PORT, offers_recursion
 from .routes import route_to
 
 _ANYWHERE = 0xCB007101  # a documentation address (RFC 5737), matched only by a default route
-_DOMAIN_PORT = 53
+_INODE = 9  # the column of /proc/net/udp
 _LISTENING = "07"  # how /proc/net/udp shows a socket that is not connected
 # With systemd-resolved, the first file names only the local stub and the second its upstream servers.
 RESOLVER_FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
@@ -21,17 +27,40 @@ SOCKET_TABLES = (Path("/proc/net/udp"), Path("/proc/net/udp6"))
 FORWARDING = "/proc/sys/net/ipv4/conf/{}/forwarding"
 MAX_NAME_SERVERS = 3  # the resolver's MAXNS
 MAX_RESOLVER_BYTES = 65536
+LOCAL_ANSWER_S = 0.1  # the event loop waits for a name server of this host, so only briefly
+ASK_AGAIN_S = 600.0
+MAX_VERDICTS = 1024
+_UNNUMBERED = 31  # prefixes of this length or longer have no room for other hosts
+
+_verdicts: OrderedDict[int, tuple[float, bool]] = OrderedDict()  # by socket inode: until when, and whether it recurses
 
 
 def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
     own = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
+    forwards, gateway = _text(Path(FORWARDING.format(interface.name))).strip() == "1", default_gateway(interface.index)
     return Surroundings(
-        forwards=_text(Path(FORWARDING.format(interface.name))).strip() == "1",
-        gateway=default_gateway(interface.index),
+        forwards=forwards,
+        gateway=gateway,
         answers_at=tuple(address for address in own if is_name_server(address)),
-        name_servers=tuple(name_servers()),
+        name_servers=tuple(x for x in name_servers() if _serves(x, interface, is_router=forwards and not gateway)),
     )
+
+
+def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
+    """Return whether clients on ``interface`` can use a resolver of this host. ``is_router``: this host is theirs.
+
+    A private address behind a tunnel, a container bridge or a management port is taken to be out of their reach.
+    """
+    address, route = ipaddress.IPv4Address(server), route_to(server)
+    if interface_with_address(address.packed) is not None:
+        return is_name_server(server)
+    if address.is_global or route is None or route.hops or route.index == interface.index:
+        return True
+    default, via = route_to(_ANYWHERE), get_interface(socket.if_indextoname(route.index))
+    is_uplink = default is not None and default.index == route.index
+    is_lan = via is not None and any(via.mac) and via.ipv4 is not None and via.ipv4[1] < _UNNUMBERED
+    return (is_uplink or is_lan) if is_router else (is_uplink and is_lan)
 
 
 def default_gateway(index: int) -> int:
@@ -41,15 +70,37 @@ def default_gateway(index: int) -> int:
 
 
 def is_name_server(address: int, tables: tuple[Path, ...] = SOCKET_TABLES) -> bool:
-    """Return whether a local DNS server listens on ``address``."""
-    here = _in_host_order(address, 4)
-    return any(bound in (here, "0" * 8, "0" * 32) for table in tables for bound in _bound_to(table, _DOMAIN_PORT))
+    """Return whether a local DNS server listens on ``address``, and resolves names for its clients."""
+    return _has_resolver(ipaddress.IPv4Address(address), dict(each for table in tables for each in _listeners(table)))
 
 
 def name_server_addresses6(own: Iterable[int], table: Path = SOCKET_TABLES[1]) -> tuple[int, ...]:
-    """Return those of this host's IPv6 addresses on which a DNS server listens."""
-    bound = set(_bound_to(table, _DOMAIN_PORT))
-    return tuple(address for address in own if "0" * 32 in bound or _in_host_order(address, 16) in bound)
+    """Return those of this host's IPv6 addresses on which a DNS server listens, and resolves names for its clients."""
+    listeners = dict(_listeners(table))
+    return tuple(address for address in own if _has_resolver(ipaddress.IPv6Address(address), listeners))
+
+
+def _has_resolver(address: ipaddress.IPv4Address | ipaddress.IPv6Address, listeners: dict[str, int]) -> bool:
+    """Judge the socket that gets the queries for ``address``. A slow server keeps the benefit of the doubt."""
+    candidates = (_in_host_order(int(address), len(address.packed)), "0" * 8, "0" * 32)
+    inode = next((listeners[each] for each in candidates if each in listeners), None)
+    if inode is None:
+        return False
+    until, recurses = _verdicts.get(inode, (0.0, True))
+    if time.monotonic() >= until:
+        # This daemon's own DNS answers never recurse, and may not have started yet.
+        answer = False if _is_own_socket(inode) else offers_recursion(address, LOCAL_ANSWER_S)
+        recurses = recurses if answer is None else answer
+        remember(_verdicts, inode, (time.monotonic() + ASK_AGAIN_S, recurses), MAX_VERDICTS)
+    return recurses
+
+
+def _is_own_socket(inode: int) -> bool:
+    for descriptor in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(OSError):
+            if os.readlink(f"/proc/self/fd/{descriptor}") == f"socket:[{inode}]":
+                return True
+    return False
 
 
 def _in_host_order(address: int, size: int) -> str:
@@ -58,18 +109,18 @@ def _in_host_order(address: int, size: int) -> str:
     return "".join(f"{int.from_bytes(packed[at : at + 4], sys.byteorder):08X}" for at in range(0, size, 4))
 
 
-def _bound_to(table: Path, port: int) -> Iterator[str]:
-    """Yield the local addresses, in /proc format, of the sockets bound to ``port``."""
+def _listeners(table: Path) -> Iterator[tuple[str, int]]:
+    """Yield the local address, in /proc format, and the inode of each socket that is bound to the DNS port."""
     for line in _text(table).splitlines()[1:]:
         fields = line.split()
-        if len(fields) > 3 and fields[3] == _LISTENING:
+        if len(fields) > _INODE and fields[3] == _LISTENING:
             address, _, number = fields[1].partition(":")
-            if int(number, 16) == port:
-                yield address
+            if int(number, 16) == DOMAIN_PORT:
+                yield address, int(fields[_INODE])
 
 
 def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
-    """Return this host's DNS resolvers, except those that only it can reach."""
+    """Return this host's DNS resolvers, except loopback and link-local ones."""
     for path in files:
         found = []
         for line in _text(path, MAX_RESOLVER_BYTES).splitlines():

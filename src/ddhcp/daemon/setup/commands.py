@@ -30,6 +30,7 @@ from ...store.location import leased_span
 from ..api.health import FAILING
 from ..http.service import require_libraries
 from ..links.interfaces import get_interface, interface_with_address
+from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
 from . import first_policy, join_token, summary
@@ -37,7 +38,6 @@ from .arguments import DASHBOARD_PORT, addresses, build_parser
 from .dialogue import Dialogue
 from .host import IPV6_ONLY_ADVICE, Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
 from .instance import Instance, provide_unit, write_file
-from .other_servers import find_dhcp_servers
 from .predecessor import Predecessor, find_predecessor
 
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds

@@ -10,7 +10,7 @@ from ipaddress import IPv4Address
 
 from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
 from ...dhcp import constants as c
-from ..links.interfaces import Interface
+from .interfaces import Interface
 
 LISTEN_S = 4.0  # dnsmasq pings an address for three seconds before it offers it
 RESEND_S = 2.0
