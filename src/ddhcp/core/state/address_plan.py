@@ -55,7 +55,7 @@ class AddressPlan:
         self.slots = policy.slots
         reserved_slots = {} if self.slots is None else self.slots.reserved
         self._reserved = policy.hosts.by_address | reserved_slots if reserved_slots else policy.hosts.by_address
-        self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
+        self._infrastructure = frozenset((*_relays(policy), *_routers(policy), *_boot_servers(policy)))
         self._excepted: dict[BlockIndex, list[Address]] = {}  # these and the reserved slots, by block
         for address in sorted({*reserved_slots, *self._infrastructure}):
             if address not in policy.hosts.by_address:
@@ -330,3 +330,13 @@ def _routers(policy: Policy) -> Iterator[Address]:
         for each in group:
             value = each.profile.options.get(OPT_ROUTER, b"")
             yield from (Address(int.from_bytes(value[at : at + 4], "big")) for at in range(0, len(value) - 3, 4))
+
+
+def _boot_servers(policy: Policy) -> Iterator[Address]:
+    """Return the boot servers (``next-server``) of all clients, subnets, classes and reservations."""
+    if policy.everyone.next_server:
+        yield Address(policy.everyone.next_server)
+    for group in (policy.subnets, policy.classes, policy.hosts.special):
+        for each in group:
+            if each.profile.next_server:
+                yield Address(each.profile.next_server)

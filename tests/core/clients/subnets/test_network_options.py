@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.policy import Network, Policy, Subnet
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.dhcp import encode_option, format_option
 from support.segment import SERVER, SERVER_MAC, Segment, address, discover
 
@@ -90,6 +90,14 @@ def test_missing_router_or_dns_options_are_logged_once():
 def test_the_router_address_is_not_offered():
     segment = Segment(link=link(e.Surroundings(gateway=address("10.0.0.5"))))
     assert segment.ask(discover(o50=address("10.0.0.5"))).address != address("10.0.0.5")
+
+
+@pytest.mark.parametrize("in_class", [False, True])
+def test_the_boot_server_address_is_not_offered(in_class):
+    wanted = Segment().ask(discover()).address
+    boot = Profile(next_server=wanted)
+    policy = Policy(classes=(ClientClass("pxe", (b"PXEClient",), profile=boot),)) if in_class else Policy(everyone=boot)
+    assert Segment(policy).ask(discover(o50=wanted)).address != wanted
 
 
 def test_each_default_option_reports_its_origin():
