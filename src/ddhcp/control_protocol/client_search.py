@@ -23,7 +23,19 @@ MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 _SEARCHED = ("address", "hostname", "label", "mac", "maker", "node", "at", "lessor")
 _SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
 _KEPT = "over, but no other client gets the address until the replicas agree"
+# Letters that Unicode does not split into a base letter and a mark, and the apostrophe of phones' keyboards.
+_UNDECOMPOSED = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "ħ": "h", "ı": "i", "æ": "ae", "œ": "oe", "’": "'"})
 FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers
+
+
+def folded(text: str) -> str:
+    """Return text without case and accents, as it is searched and sorted."""
+    if text.isascii():
+        return text.lower()
+    import unicodedata  # on demand: small systems lack it
+
+    letters = unicodedata.normalize("NFKD", text).casefold().translate(_UNDECOMPOSED)
+    return "".join(each for each in letters if not unicodedata.combining(each))
 
 
 def _text(name: str) -> Callable[[Row], object]:
@@ -40,7 +52,7 @@ def address_order(row: Row) -> int:
 # Sort keys by column. Rows without a value come last in both directions.
 COLUMNS: dict[str, Callable[[Row], object]] = {
     "address": address_order,
-    "name": lambda row: (row.get("label") or row["hostname"] or "").lower() or None,
+    "name": lambda row: folded(row.get("label") or row["hostname"] or "") or None,
     "mac": _text("mac"),
     "maker": _text("maker"),
     "state": _text("state"),
@@ -64,9 +76,10 @@ def with_vendor(row: Row) -> Row:
 def matcher(text: str) -> Callable[[Row], bool]:
     """Build a client filter that searches IP address, name, MAC address, DUID, vendor and node.
 
-    Separators in MAC addresses and DUIDs are optional. A whole IPv6 address or prefix also finds what it overlaps.
+    Case, accents and the separators in MAC addresses and DUIDs do not matter. A whole IPv6 address or prefix also
+    finds what it overlaps.
     """
-    wanted, prefix, duid = text.strip().lower(), read_prefix(text), read_duid(text)
+    wanted, prefix, duid = folded(text.strip()), read_prefix(text), read_duid(text)
     digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # Without separators, a few hex digits could be a word: "face", "cafe".
     is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
@@ -75,7 +88,7 @@ def matcher(text: str) -> Callable[[Row], bool]:
 
     def matches(row: Row) -> bool:
         searched = searched6 if "duid" in row else _SEARCHED
-        if any(wanted in str(row[name]).lower() for name in searched if row.get(name) is not None):
+        if any(wanted in folded(str(row[name])) for name in searched if row.get(name) is not None):
             return True
         if prefix is not None:
             return "duid" in row and prefix.overlaps(IPv6Network(row["address"], strict=False))

@@ -125,18 +125,14 @@ class ClientCommands:
         return given if given and isinstance(given, str) else self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
-        host, inspect = host_argument(arguments), self._node.inspect
+        host = host_argument(arguments)
         address, subnet = host.address, host.subnet
         if isinstance(subnet, IPv4Network) and not isinstance(address, IPv4Address):
             known = self._node.subnets.network_at(Address(int(subnet.network_address)))
             if str(known) != str(subnet):
                 raise RequestError(f"{subnet} is no subnet of this swarm; see: ddhcpctl subnets")
-        if (
-            isinstance(address, IPv4Address)
-            and inspect.is_reserved(Address(int(address)))
-            and not inspect.is_for_a_host(Address(int(address)))
-        ):
-            raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
+        if isinstance(address, IPv4Address):
+            require_reservable(self._node, address)
         return host
 
     def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
@@ -231,6 +227,12 @@ class ClientCommands:
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
         return settled(_released_fields(client))
+
+
+def require_reservable(node: Node, address: IPv4Address) -> None:
+    """Raise :class:`RequestError` if no host could get this address."""
+    if node.inspect.is_reserved(Address(int(address))) and not node.inspect.is_for_a_host(Address(int(address))):
+        raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
 
 
 def _rows_wanted(arguments: Arguments) -> int:

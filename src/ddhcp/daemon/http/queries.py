@@ -42,6 +42,7 @@ STATUS_TTL_S = 0.5
 MAP_TTL_S = 2.0
 CLIENTS_TTL_S = 0.3
 MAX_CACHED = 16
+MAX_CACHED_S = 10.0  # longer than any response is reused; the list of all devices is large
 PEER_POLLS = 3  # of up to 1.5 s each, before a client list is returned incomplete
 MAX_STEPS = 4096  # commands per scan: the map of a /8 needs 256, searching a million leases 1000
 ROWS_PER_STEP = 250  # about 2 ms of the main loop
@@ -101,12 +102,13 @@ class Queries:
         except TimeoutError:
             raise Unavailable("the daemon did not answer in time") from None
 
-    async def _cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[Object]]) -> Object:
+    async def cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[Object]]) -> Object:
         """Return a cached API response at most ``ttl_s`` old, or call ``make``. Concurrent callers share one call."""
         now = time.monotonic()
         entry = self._cache.get(key)
         if entry is not None and (not entry[1].done() or (now - entry[0] < ttl_s and not _failed(entry[1]))):
             return await asyncio.shield(entry[1])
+        self._cache = {k: x for k, x in self._cache.items() if not x[1].done() or now - x[0] < MAX_CACHED_S}
         while len(self._cache) >= MAX_CACHED:
             self._cache.pop(next(iter(self._cache)))
         future = asyncio.ensure_future(make())
@@ -116,16 +118,20 @@ class Queries:
 
     async def status(self) -> Object:
         """Return the node's status."""
-        return await self._cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
+        return await self.cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
 
     async def caller(self) -> Object:
         """Return the name of the request's token, and whether it permits changes."""
         caller = CALLER.get()
         return {"api": API_VERSION, "name": caller.name, "named": caller.is_named, "may_change": caller.may_change}
 
+    async def config_status(self) -> Object:
+        """Return the state of the shared configuration, which takes as long as a peer needs to confirm it."""
+        return await self._run("config-status", {}, CHANGE_TIMEOUT_S)
+
     async def subnets(self) -> Object:
         """Return the subnets and their utilisation."""
-        return await self._cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
+        return await self.cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
 
     async def host(self, mac: str) -> Object:
         """Return the reservations of a MAC address or DUID that are in force."""
@@ -149,7 +155,7 @@ class Queries:
         blocks = (await self.status())["pool"]["blocks"]
         count = None if count is None else min(count, blocks)
         key = ("map", first, count, cells)
-        return await self._cached(key, MAP_TTL_S, lambda: self._map(first, count, cells))
+        return await self.cached(key, MAP_TTL_S, lambda: self._map(first, count, cells))
 
     async def _map(self, first: int | None, count: int | None, cells: int) -> Object:
         whole: Object | None = None
@@ -182,11 +188,11 @@ class Queries:
 
     async def blocks(self, **arguments: Any) -> Object:
         """Return a page of the address blocks in use."""
-        return await self._scan(self._page("blocks", **arguments))
+        return await self.scan(self._page("blocks", **arguments))
 
     async def leases(self, **arguments: Any) -> Object:
         """Return a page of this node's leases."""
-        return await self._scan(self._page("leases", **arguments))
+        return await self.scan(self._page("leases", **arguments))
 
     async def events(self, after: int | None, limit: int) -> Object:
         """Return recent log events. The buffer is thread-safe, so this works even while the main loop is stalled."""
@@ -200,7 +206,7 @@ class Queries:
             "latest": recent.latest,
         }
 
-    async def _scan(self, scan: Coroutine[object, object, Object]) -> Object:
+    async def scan(self, scan: Coroutine[object, object, Object]) -> Object:
         """Run a query that scans many leases or blocks, with at most ``MAX_SCANS`` running at once."""
         if self._scans >= MAX_QUEUED_SCANS:
             scan.close()
@@ -226,18 +232,18 @@ class Queries:
     async def clients(self, **arguments: Any) -> Object:
         """Return a filtered and sorted page of the clients of all nodes."""
         key = ("clients", *arguments.items())
-        return await self._cached(key, CLIENTS_TTL_S, lambda: self._scan(self._clients(**arguments)))
+        return await self.cached(key, CLIENTS_TTL_S, lambda: self.scan(self._clients(**arguments)))
 
     async def all_clients(self, family: str) -> Object:
         """Return all clients of all nodes, by address."""
 
         async def collect() -> Object:
-            pages = [page for each in FAMILIES[family] async for page in self._swarm_leases(each)]
+            pages = [page for each in FAMILIES[family] async for page in self.swarm_leases(each)]
             rows = [row for page in pages for row in page["leases"]]
             nodes: Object = reduce(less_complete, (page["nodes"] for page in pages if page["next"] is None), {})
             return {"clients": rows if family == "4" else sorted(rows, key=address_order), "nodes": nodes}
 
-        return await self._scan(collect())
+        return await self.scan(collect())
 
     async def _clients(
         self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None,
@@ -246,7 +252,7 @@ class Queries:
         states = {each for each in LEASE_STATES if state in (None, each) and ended in (None, each in ENDED_STATES)}
         ranking, matches = Ranking(sort, skip + limit, is_descending=descending), matcher(search)
         may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not (search or subnet))
-        network = _network(subnet) if subnet else None
+        network = network_of(subnet) if subnet else None
         nodes: Object = {}
         uncounted = 0
         for each in FAMILIES[family] if network is None else (network.version,):
@@ -254,7 +260,7 @@ class Queries:
             is_ordered = each == 4 or quick or ranking.total >= skip + limit
             replied: Object = {}
             async for answer in (
-                self._subnet_leases(network, quick) if network else self._swarm_leases(each, quick=quick)
+                self._subnet_leases(network, quick) if network else self.swarm_leases(each, quick=quick)
             ):
                 replied = answer["nodes"]
                 ranking.add(row for row in answer["leases"] if row["state"] in states and matches(row))
@@ -281,13 +287,13 @@ class Queries:
 
     async def _subnet_leases(self, network: IPv4Network | IPv6Network, quick: bool) -> AsyncIterator[Object]:
         first = str(network.network_address) if network.version == 4 and int(network.network_address) else None
-        async for answer in self._swarm_leases(network.version, first, quick=quick):
+        async for answer in self.swarm_leases(network.version, first, quick=quick):
             rows = [row for row in answer["leases"] if ip_address(row["address"].partition("/")[0]) in network]
             yield answer | {"leases": rows}
             if network.version == 4 and answer["next"] is not None and ip_address(answer["next"]) not in network:
                 return
 
-    async def _swarm_leases(
+    async def swarm_leases(
         self, family: int = 4, first: str | None = None, *, quick: bool = False, about: str | None = None
     ) -> AsyncIterator[Object]:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
@@ -305,7 +311,7 @@ class Queries:
 
     async def explain(self, subject: str) -> Object:
         """Explain how an address or client is served, and by which node."""
-        return await self._scan(self._explain(subject))
+        return await self.scan(self._explain(subject))
 
     async def _explain(self, subject: str) -> Object:
         try:
@@ -332,10 +338,10 @@ class Queries:
             raise RequestError(str(error)) from None
 
     async def _find_clients(self, subject: str, wanted: Callable[[Object], bool]) -> list[Object]:
-        return [row async for answer in self._swarm_leases(about=subject) for row in answer["leases"] if wanted(row)]
+        return [row async for answer in self.swarm_leases(about=subject) for row in answer["leases"] if wanted(row)]
 
     async def _ipv6_leases(self, subject: str) -> list[Object]:
-        return [row async for answer in self._swarm_leases(6, about=subject) for row in answer["leases"]]
+        return [row async for answer in self.swarm_leases(6, about=subject) for row in answer["leases"]]
 
     async def samples(self) -> Object:
         """Return the node's status samples of the last hour."""
@@ -350,7 +356,8 @@ class Queries:
             await asyncio.sleep(SAMPLE_EVERY_S)
 
 
-def _network(text: str) -> IPv4Network | IPv6Network:
+def network_of(text: str) -> IPv4Network | IPv6Network:
+    """Read the parameter ``subnet``. Raises :class:`RequestError`."""
     try:
         return ip_network(text, strict=False)
     except ValueError:
@@ -367,6 +374,7 @@ def _sample(status: Object) -> Object:
         "time": round(time.time(), 1),
         "leased": status["leases"]["leased"],
         "free": status["leases"]["free"],
+        "used": status["addresses"]["used"] + (status["ipv6"]["addresses"]["used"] if status["ipv6"] else 0),
         "ours": status["blocks"]["ours"],
         "taken": status["pool"]["blocks"] - status["blocks"]["free"],
         "peers": status["peers"]["known"],
