@@ -226,6 +226,9 @@ class ClientCommands:
         name = self._node.inspect.name_of(holder)
         if not is_done:
             raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
+        (self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6).forget(
+            client.address
+        )
         return settled(_released_fields(client))
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
@@ -117,6 +117,12 @@ class LeaseQuery:
             outcome = self._requests.fetch(address, send, accept, now, is_doubtful=not is_expected)
             outcome.then(partial(self._finish, address))
         self._end_if_done(now)
+
+    def forget(self, address: int) -> None:
+        """Drop the report of a lease that is known to have ended, which the next round would take seconds to do."""
+        self._clients.pop(address, None)
+        if (found := self.result) is not None:
+            self.result = replace(found, clients=tuple(x for x in found.clients if x.client.address != address))
 
     def handle_reply(self, source: Address, reply: ClientsReply, now: float) -> None:
         """Store a page of a peer's leases. Unsolicited and out-of-order pages are dropped."""

@@ -26,12 +26,14 @@ READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous 
 class Caller:
     """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one.
 
-    ``person``: who the request claims to come from. ``address``: where it does come from.
+    ``has_write_token``: in either scheme, unlike ``may_change``. ``person``: who the request claims to come from.
+    ``address``: where it does come from.
     """
 
     name: str | None
     may_read: bool
     may_change: bool
+    has_write_token: bool = False
     person: str = ""
     address: str = ""
 
@@ -44,7 +46,7 @@ class Caller:
     def signature(self) -> str:
         """Who makes a change, for the change log. Only the token is proven, so it is always named."""
         token = f"token {self.name}" if self.is_named else "unnamed token"
-        if self.person:
+        if self.person and self.person != self.name:
             return f"{self.person} ({token})"
         return token if self.is_named or not self.address else f"{token} from {self.address}"
 
@@ -73,13 +75,14 @@ class Access:
     def caller(self, authorization: str) -> Caller:
         """Authenticate an Authorization header.
 
-        Basic credentials (RFC 7617) never permit changes: browsers also attach them to cross-site requests.
+        Basic credentials (RFC 7617) alone permit no change: browsers also attach them to cross-site requests.
         """
-        given = _credentials(authorization)
+        user, given = _credentials(authorization)
         writer, reader = (None if each is None else name_of(given, each.get()) for each in (self.writers, self.readers))
         name = writer or reader
         is_bearer = authorization.lower().startswith("bearer ")
-        return Caller(name, self.is_open or name is not None, writer is not None and is_bearer)
+        is_writer, person = writer is not None, "" if user == given else user  # some clients send the token as both
+        return Caller(name, self.is_open or name is not None, is_writer and is_bearer, is_writer, person)
 
     def report_errors(self, on_error: Callable[[StartError], None]) -> None:
         """Call ``on_error`` whenever an edited token or certificate file is ignored."""
@@ -109,19 +112,20 @@ def load_tls(settings: Settings) -> Watched[SSLContext] | None:
     return Watched(partial(server_context, cert_file, key_file), [cert_file, key_file])
 
 
-def _credentials(authorization: str) -> str:
-    """Extract the Bearer token or the Basic password from an Authorization header."""
+def _credentials(authorization: str) -> tuple[str, str]:
+    """Extract the user name, if any, and the Bearer token or Basic password from an Authorization header."""
     scheme, _, given = authorization.partition(" ")
     match scheme.lower():
         case "bearer":
-            return given
+            return "", given
         case "basic":
             try:
-                return base64.b64decode(given, validate=True).decode().partition(":")[2]
+                user, _, password = base64.b64decode(given, validate=True).decode(errors="replace").partition(":")
             except ValueError:
-                return ""
+                return "", ""
+            return user, password
         case _:
-            return ""
+            return "", ""
 
 
 def is_private(listen: ListenAddress) -> bool:

@@ -1,4 +1,4 @@
-"""Build the ASGI application: dashboard files, metrics, health probes and the JSON API."""
+"""Build the ASGI application: dashboard files, metrics, health probes, the JSON API and Kea's."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ..api.request_queue import Busy
 from . import metrics
 from .endpoint import Endpoint
 from .event_stream import EventStreams
+from .kea import endpoint as kea
 from .middleware import TooLarge, error_response
 from .openapi import description
 from .queries import Queries, Unavailable
@@ -44,6 +45,7 @@ def make_app(
     """Build the application. ``render_metrics`` formats a status for Prometheus; ``report`` logs internal errors."""
     routes = [
         *(Route(path, partial(_static_file, path)) for path in {"/", *FILES}),
+        *(Route(path, partial(kea.handle, queries), methods=["POST"]) for path in kea.PATHS),
         Route("/metrics", partial(_metrics, queries, render_metrics)),
         Route("/healthz", partial(_liveness, queries)),
         Route("/readyz", partial(_readiness, queries)),

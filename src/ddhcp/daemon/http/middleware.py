@@ -13,6 +13,7 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .access import CALLER, Access
+from .kea import endpoint as kea
 from .routes import PREFIX, UPLOADS
 from .static_files import FILES
 
@@ -88,7 +89,8 @@ class RequestGuard:
                 message["headers"] = [*message["headers"], *HEADERS]
             await send(message)
 
-        is_config = (scope["method"], scope["path"].removeprefix(PREFIX)) in UPLOADS
+        # Before it saves, netbox-kea-ng sends the whole configuration back to be tested.
+        is_config = (scope["method"], scope["path"].removeprefix(PREFIX)) in UPLOADS or _is_for_kea(scope)
         max_body, timeout_s = (MAX_CONFIG_BODY, CONFIG_TIMEOUT_S) if is_config else (MAX_BODY, BODY_TIMEOUT_S)
         rejection = _check_header_size(scope) or self._check(scope, headers, max_body)
         if rejection is not None:
@@ -121,9 +123,11 @@ class RequestGuard:
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
         caller = self._access.caller(headers.get("authorization", ""))
-        CALLER.set(replace(caller, person=_person(headers), address=(scope.get("client") or ("",))[0]))
+        CALLER.set(replace(caller, person=_person(headers, caller.person), address=(scope.get("client") or ("",))[0]))
         if method in SAFE_METHODS:
             return None if path in PUBLIC or caller.may_read else self._reject_reading(headers)
+        if _is_for_kea(scope):  # where the command decides whether it needs more
+            return None if caller.may_read else self._reject_reading(headers)
         if self._access.writers is None:
             return error_response(
                 403, "read-only", "the API is read-only; start the daemon with --http-token-file FILE"
@@ -146,8 +150,12 @@ class RequestGuard:
         return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
 
 
-def _person(headers: Headers) -> str:
-    name = unquote(headers.get(PERSON, "").encode("latin-1"))
+def _is_for_kea(scope: Scope) -> bool:
+    return scope["method"] == "POST" and scope["path"] in kea.PATHS
+
+
+def _person(headers: Headers, user: str) -> str:
+    name = unquote(headers.get(PERSON, "").encode("latin-1")) or user
     return "".join(char for char in name if char.isprintable() and char not in "()").strip()[:MAX_PERSON]
 
 

@@ -1,0 +1,188 @@
+"""The commands that read and change host reservations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv4Address
+from typing import Final
+
+from ....primitives.digests import blake2b
+from ...api.arguments import MAX_NUMBER, Arguments, RequestError, address_argument, int_argument, mac_argument
+from ..queries import Object, Queries
+from .options import option_data, options_argument
+from .subnets import GLOBAL, Subnets
+from .wire import listing, not_found, octets_argument, reply, text_argument, u32_argument, unsupported
+
+_FRESH_S: Final = 2.0  # for which a list of all hosts is reused; a change of the shared configuration ends that
+_PAGING_S: Final = 60.0  # the same for later pages
+_NO_ADDRESS: Final = "0.0.0.0"
+# The key of a row's identifiers by Kea's name for them.
+_IDENTIFIERS: Final = {"hw-address": "macs", "client-id": "client_ids", "duid": "duids", "circuit-id": "circuit_ids"}
+# The management API's name of a field by Kea's.
+_TEXTS: Final = {"hostname": "name", "boot-file-name": "boot_file", "server-hostname": "server_name"}
+_WRITTEN: Final = frozenset((
+    "subnet-id", "hw-address", "ip-address", "next-server", "client-classes", "option-data", *_TEXTS,
+))  # fmt: skip
+
+
+def _records(row: Object, subnets: Subnets) -> Iterator[Object]:
+    """Yield a reservation as one of Kea's for each IPv4 subnet that it is for."""
+    if not row["address"] and (row["address6"] or row["prefix"]):
+        return
+    # Kea has one identifier per host. It would know a host by name or remote id through a flexible identifier.
+    known = ((kind, row[key][0].lower()) for kind, key in _IDENTIFIERS.items() if row[key])
+    kind, identifier = next(known, ("flex-id", row["name"].encode().hex(":")))
+    numbers = [subnets.ids[each] for each in row["subnets"] if each in subnets.ids] if row["subnets"] else [GLOBAL]
+    for number in [subnets.id_at(row["address"])] if row["address"] else numbers:
+        yield {
+            "subnet-id": number,
+            kind: identifier,
+            **({"ip-address": row["address"]} if row["address"] else {}),
+            "hostname": row["hostname"] or "",
+            "next-server": row["next_server"] or _NO_ADDRESS,
+            "boot-file-name": row["boot_file"] or "",
+            "server-hostname": row["server_name"] or "",
+            "client-classes": row["classes"] + ["DROP"] * row["deny"],
+            "option-data": option_data(row["options"]),
+        }
+
+
+def _position(record: Object) -> int:
+    """Return a host's place in the list, which no change of another host moves. It is never 0."""
+    if "ip-address" in record:
+        return int(IPv4Address(record["ip-address"]))
+    name = repr([record.get(key) for key in ("subnet-id", *_IDENTIFIERS, "flex-id")])
+    return (1 << 48) + int.from_bytes(blake2b(name.encode(), digest_size=6).digest(), "big")
+
+
+async def all_hosts(queries: Queries, max_age_s: float = _FRESH_S) -> dict[int, Object]:
+    """Return the reservations in force by :func:`_position`, ascending."""
+
+    async def collect() -> Object:
+        subnets, rows = await Subnets.of(queries), await queries.hosts()
+        records = {_position(record): record for row in rows for record in _records(row, subnets)}
+        return {"hosts": dict(sorted(records.items()))}
+
+    config = (await queries.command("status"))["config"]
+    key = ("kea hosts", config["version"], config["entries"])
+    found: dict[int, Object] = (await queries.cached(key, max_age_s, lambda: queries.scan(collect())))["hosts"]
+    return found
+
+
+async def _find(queries: Queries, subnets: Subnets, arguments: Arguments) -> tuple[Object, Object] | None:
+    """Return the row and the record of the host that is named by its subnet, and its address or an identifier."""
+    number, named = u32_argument(arguments, "subnet-id"), {}
+    if "ip-address" in arguments:
+        address = str(IPv4Address(address_argument(arguments, "ip-address")))
+        rows = await queries.hosts(address)
+    else:
+        kind = text_argument(arguments, "identifier-type")
+        if kind not in _IDENTIFIERS:
+            raise unsupported(f"the identifier type {kind[:40]!r}")
+        named[kind] = identifier = octets_argument(arguments, "identifier").hex(":")
+        rows = await queries.hosts(identifier if kind == "hw-address" else None)
+        rows = [row for row in rows if identifier in map(str.lower, row[_IDENTIFIERS[kind]])]
+    for row in rows:
+        for record in _records(row, subnets):
+            if record["subnet-id"] == number:
+                return row, {key: x for key, x in record.items() if not named or key not in _IDENTIFIERS} | named
+    return None
+
+
+async def get(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-get``."""
+    found = await _find(queries, await Subnets.of(queries), arguments)
+    return reply("Host found.", found[1]) if found else not_found("Host not found.")
+
+
+async def get_all(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-get-all``."""
+    number = (await Subnets.of(queries)).argument(arguments)
+    return listing("hosts", [each for each in (await all_hosts(queries)).values() if each["subnet-id"] == number])
+
+
+async def get_page(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-get-page``."""
+    only = (await Subnets.of(queries)).argument(arguments) if "subnet-id" in arguments else None
+    after, limit = int_argument(arguments, "from", 0, MAX_NUMBER), u32_argument(arguments, "limit", minimum=1)
+    hosts = await all_hosts(queries, _PAGING_S if after else _FRESH_S)
+    shown = [at for at, each in hosts.items() if at > after and only in (None, each["subnet-id"])][:limit]
+    following = {"next": {"from": shown[-1], "source-index": 0}} if shown else {}
+    return listing("hosts", [hosts[at] for at in shown], count=len(shown), **following)
+
+
+async def get_by_hostname(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-get-by-hostname``."""
+    only = (await Subnets.of(queries)).argument(arguments) if "subnet-id" in arguments else None
+    name, hosts = text_argument(arguments, "hostname").lower(), (await all_hosts(queries)).values()
+    return listing("hosts", [x for x in hosts if x["hostname"].lower() == name and only in (None, x["subnet-id"])])
+
+
+async def add(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-add``, which never overwrites."""
+    await _write(queries, arguments, is_new=True)
+    return reply("Host added.")
+
+
+async def update(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-update``, which replaces all that Kea knows of a host."""
+    await _write(queries, arguments, is_new=False)
+    return reply("Host updated.")
+
+
+async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> None:
+    host = arguments.get("reservation")
+    if not isinstance(host, dict):
+        raise RequestError('"reservation" must be an object')
+    if others := [key for key, value in host.items() if key not in _WRITTEN and value]:
+        raise unsupported(f"{others[0][:40]!r} in a reservation")
+    subnets, mac = await Subnets.of(queries), mac_argument(host, "hw-address").hex(":")
+    if (number := subnets.argument(host)) == GLOBAL:
+        raise unsupported("changing a global reservation")
+    by_mac = {"subnet-id": number, "identifier-type": "hw-address", "identifier": mac}
+    before = await _find(queries, subnets, by_mac)
+    if is_new and before:
+        raise RequestError(f"duplicate entry: {mac} has a reservation in this subnet already")
+    if not is_new:
+        if before is None:
+            raise RequestError("Host not updated (not found).")
+        _require_editable(before[0])
+    address = await _free_address(queries, subnets, host, mac)
+    await queries.change(
+        "reserve-host", mac=mac, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
+        only="new" if is_new else "existing", **{name: host.get(key, "") for key, name in _TEXTS.items()},
+        next_server="" if host.get("next-server") in (None, _NO_ADDRESS) else host["next-server"],
+        classes=host.get("client-classes", []), options=options_argument(host, before[0]["options"] if before else {}),
+    )  # fmt: skip
+
+
+async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, mac: str) -> str | None:
+    """Return the address of a new record, if it has one. It must be in the record's subnet, and no other host's."""
+    if host.get("ip-address") in (None, "", _NO_ADDRESS):
+        return None
+    address, number = str(IPv4Address(address_argument(host, "ip-address"))), subnets.argument(host)
+    if subnets.id_at(address) != number:
+        raise RequestError(f"{address} is not in the subnet {subnets.networks[number]}")
+    if holders := [row for row in await queries.hosts(address) if mac.upper() not in row["macs"]]:
+        raise RequestError(f"duplicate entry: {address} is reserved for {holders[0]['name']} already")
+    return address
+
+
+def _require_editable(row: Object) -> None:
+    if not row["shared"]:
+        raise RequestError(f"the reservation of {row['name']} is in this node's own file; change it there and reload")
+    if len(row["macs"]) != 1 or len(row["subnets"]) != 1:
+        raise unsupported("changing a reservation that has not exactly one MAC address and one subnet")
+
+
+async def delete(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``reservation-del``. The host keeps its reservations in other subnets, and its IPv6 addresses."""
+    found = await _find(queries, await Subnets.of(queries), arguments)
+    if found is None:
+        return not_found("Host not deleted (not found).")
+    row = found[0]
+    _require_editable(row)
+    await queries.change(
+        "unreserve-host", mac=row["macs"][0], subnet=row["subnets"][0], address=row["address"], limit=0
+    )
+    return reply("Host deleted.")

@@ -1,0 +1,85 @@
+"""The commands that report the swarm's leases per subnet, and this node's packet counters."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from datetime import UTC, datetime
+from typing import Final
+
+from ....control_protocol.client_search import FIRST_CURSORS
+from ...api.arguments import Arguments
+from ...api.commands import MAX_PAGE
+from ..queries import MAX_STEPS, Object, Queries
+from .leases import collect
+from .subnets import Subnets
+from .wire import Result, reply, text_argument, u32_argument, unsupported
+
+_COLUMNS: Final = ("total-addresses", "assigned-addresses", "declined-addresses")
+_PACKETS: Final = {
+    "pkt4-received": "dhcp.recv_pkg",
+    "pkt4-sent": "dhcp.send_pkg",
+    **{f"pkt4-{x}-received": f"dhcp.recv_{x}" for x in ("discover", "request", "release", "decline", "inform")},
+    **{f"pkt4-{x}-sent": f"dhcp.send_{x}" for x in ("offer", "ack", "nak")},
+}
+
+
+async def _usage(queries: Queries) -> dict[int, list[int]]:
+    """Return the values of :data:`_COLUMNS` by subnet id. As in Kea, declined addresses count as assigned too."""
+    subnets = await Subnets.of(queries)
+    states: dict[int, Counter[str]] = defaultdict(Counter)
+
+    async def count() -> Object:
+        await collect(queries)
+        after = FIRST_CURSORS[4]
+        for _ in range(MAX_STEPS):
+            page = await queries.command("leases", everywhere=True, count=True, after=after, limit=MAX_PAGE)
+            if page["next"] and (number := subnets.holding(after, page["next"])):
+                states[number].update(page["states"])
+            else:  # only rows tell the subnets of a page apart, and they cost ten times as much
+                page = await queries.command("leases", everywhere=True, after=after, limit=MAX_PAGE)
+                for row in page["leases"]:
+                    states[subnets.id_at(row["address"])][row["state"]] += 1
+            if (after := page["next"]) is None:
+                break
+        return page
+
+    await queries.scan(count())
+    return {
+        number: [row["size"], states[number]["leased"] + states[number]["declined"], states[number]["declined"]]
+        for number, row in subnets.rows.items()
+    }
+
+
+def _timestamp() -> str:
+    return datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")
+
+
+async def _samples(queries: Queries) -> Object:
+    counters, usage, now = (await queries.status())["statistics"], await _usage(queries), _timestamp()
+    values = {name: counters.get(counter, 0) for name, counter in _PACKETS.items()}
+    for number, row in usage.items():
+        values |= {f"subnet[{number}].{name}": value for name, value in zip(_COLUMNS, row, strict=True)}
+    return {name: [[value, now]] for name, value in values.items()}
+
+
+async def get_all(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``statistic-get-all``."""
+    return reply("Statistics returned.", await _samples(queries))
+
+
+async def get(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``statistic-get``."""
+    name, samples = text_argument(arguments, "name"), await _samples(queries)
+    return reply("Statistic returned.", {name: samples[name]} if name in samples else {})
+
+
+async def get_leases(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``stat-lease4-get``."""
+    if "subnet-range" in arguments:
+        raise unsupported("subnet-range")
+    only = u32_argument(arguments, "subnet-id") if "subnet-id" in arguments else None
+    rows = [[number, *row] for number, row in (await _usage(queries)).items() if only in (None, number)]
+    if not rows:
+        return reply("stat-lease4-get: no matching data", {}, Result.EMPTY)
+    table = {"columns": ["subnet-id", *_COLUMNS], "rows": rows, "timestamp": _timestamp()}
+    return reply(f"stat-lease4-get: {len(rows)} rows found", {"result-set": table})
