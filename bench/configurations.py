@@ -60,6 +60,7 @@ def _ddhcp_settings(scenario: Scenario) -> list[str]:
         lines += ["[[subnet]]", f'network = "{ADDRESS.network}"', "reservations-only = true"]
         lines += ["[[subnet]]", f'network = "{RELAYED}"', f'relays = "{GIADDR}"', f'routers = "{GIADDR}"']
     if scenario.is_ipv6:
+        lines += ["limits.identities-per-mac = 0", "limits.discover-per-second = 0"]  # one interface sends for all
         lines += ["[[subnet]]", f'network = "{PREFIX6}"', f'ranges = "{_POOL6[0]}-{_POOL6[1]}"']
     return lines
 

@@ -179,7 +179,7 @@ def _message6(client: int, selection: dict[int, bytes] | None) -> e.Event:
     data += b"".join(
         struct.pack(">HH", code, len(value)) + value for code, value in (options | (selection or {})).items()
     )
-    return e.Dhcp6Received(_LINK, data, _LINK_LOCAL + 0x100, clients6.CLIENT_PORT, True)
+    return e.Dhcp6Received(_LINK, data, _LINK_LOCAL + 0x100, clients6.CLIENT_PORT, True, mac(client))
 
 
 def _address(number: int) -> bytes:

@@ -241,3 +241,24 @@ def test_a_file_without_ipv4_settings_is_warned_that_dhcpv4_goes_on(
     monkeypatch.setattr(config_check, "get_interface", lambda name: LAN)
     found = [each for each in config_check.check(settings_of(text)) if "ipv6-only-interfaces" in each]
     assert ["leases 10.0.0.0/24 on client0" in each for each in found] == [True] * warned
+
+
+@pytest.mark.parametrize(
+    "value", ['"HTTPClient"', '"343, HTTPClient"', '[343, "HTTPClient"]', '"00000157000a48545450436c69656e74"']
+)
+def test_a_vendor_class_is_text_or_hexadecimal(value: str) -> None:
+    assert policy_of(f"options6.vendor-class = {value}").everyone.options6[16] == b"\0\0\1\x57\0\x0aHTTPClient"
+
+
+def test_an_empty_option_suppresses_both_families() -> None:
+    empty = 'options = { dns-servers = "", ntp-servers = [], domain-search = "" }\nboot-url = ""\n'
+    assert policy_of(SUBNET + HOST + empty).reservations[0].profile.options6 == dict.fromkeys((23, 24, 31, 56, 59), b"")
+
+
+def test_dhcpv6_options_are_served_without_a_subnet_but_those_of_both_families_are_not() -> None:
+    assert policy_of('options6.dns-servers = "2001:db8::53"').has_dhcp6
+    assert not policy_of('options.dns-servers = "2001:db8::53"').has_dhcp6
+
+
+def test_a_subnet_takes_interface_ids() -> None:
+    assert policy_of(SUBNET + 'interface-id = "text:vlan3"').subnets6[0].interface_ids == (b"vlan3",)

@@ -30,6 +30,7 @@ from ddhcp.daemon.links.dhcp6.raw_sender import ipv6_packet
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL, RouteTable
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.dhcp6 import Message, Relay
 from ddhcp.testbed import kernel
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
@@ -65,7 +66,10 @@ class Driver:
         self.now = 0.0
         self.policy = POLICY
         self.selector = selectors.DefaultSelector()
-        self.links = Links6(self.selector, LOG, lambda event, _: self.fed.append(event), Counter(), lambda: self.policy)
+        self.links = Links6(
+            self.selector, LOG, lambda event, _: self.fed.append(event), Counter(), lambda: self.policy,
+            is_known=lambda event: True,
+        )  # fmt: skip
 
     def step(self) -> None:
         self.links.refresh({"lan0": get_interface("lan0")}, self.now)
@@ -215,11 +219,22 @@ def give_up(driver: Driver) -> None:
         driver.step()
 
 
-def advertise(site: Site, machine: int, flags: int) -> None:
+def test_a_relay_is_astray_if_the_route_to_it_uses_another_interface(site: Site, driver: Driver) -> None:
+    site.run(SERVER, "ip route add 2001:db8:5::/64 via 2001:db8:2::2; ip route add default via 2001:db8:2::2")
+    site.run(SERVER, "ip route add 2001:db8:6::/64 via 2001:db8:1::2")
+    driver.step()
+    links = ("2001:db8:5::1", "2001:db8:6::1", "2001:db8:7::1", "2001:db8:2::9", "fe80::1", "::")
+    forward = Message(1, 1, relays=[Relay(0, number(each), 1) for each in links]).encode()
+    with site.udp(CLIENT) as sock:
+        assert driver.hear(sock, forward, "2001:db8:1::1", 547).astray == (number(links[0]), number(links[3]))
+
+
+def advertise(site: Site, machine: int, flags: int, *, hops: int = 255, code: int = 0, options: bytes = b"") -> None:
     """Send an advertisement that the sender's own stack does not see, as systemd-networkd and odhcpd do."""
     with kernel.entered(site.namespace(machine)), socket.socket(socket.AF_INET6, socket.SOCK_RAW, 58) as sock:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
-        message, to = bytes((134, 0, 0, 0, 0, flags)) + bytes(10), ("ff02::1", 0, 0, site.index(machine))
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, hops)
+        message, to = bytes((134, code, 0, 0, 0, flags)) + bytes(10) + options, ("ff02::1", 0, 0, site.index(machine))
         sock.sendto(message, to)
 
 
@@ -232,7 +247,9 @@ def test_missing_advertisements_are_reported(site: Site, driver: Driver, router:
         own = [frame for frame in capture.frames() if frame[6:12].hex(":") == mac(SERVER) and frame[20] == 58]
         assert 0 < sum(frame[54] == 133 and len(frame) == 62 for frame in own) <= advertisements.SOLICITATIONS
         assert not any(frame[54] == 134 for frame in own)
-    advertise(site, router, 0)
+    for fault in ({"hops": 64}, {"code": 1}, {"options": bytes(8)}, {"options": b"\1\2" + bytes(6)}):
+        advertise(site, router, flags, **fault)  # hosts discard these
+    advertise(site, router, 0, options=b"\1\1" + bytes(6))
     driver.wait(lambda: driver.links.status().unadvertised == {"lan0": advertisements.NO_FLAGS}, "the other cause")
     advertise(site, router, flags)
     driver.wait(lambda: not driver.links.status().unadvertised, "the advertisement")

@@ -190,7 +190,8 @@ class ClientLink6Down:
 class Dhcp6Received:
     """A UDP payload has arrived on port 547 of client interface ``link``, from ``source`` (128 bits) and ``port``.
 
-    ``mac``: the source of its frame, b"" if unknown. ``waited_s``: how long it was queued.
+    ``mac``: the source of its frame, b"" if unknown. ``waited_s``: how long it was queued. ``astray``: those of a
+    relayed message's source and link-addresses that fail the reverse path check.
     """
 
     link: str
@@ -200,6 +201,7 @@ class Dhcp6Received:
     is_multicast: bool
     mac: bytes
     waited_s: float
+    astray: tuple[int, ...]
 
     def __init__(
         self,
@@ -210,6 +212,7 @@ class Dhcp6Received:
         is_multicast: bool,
         mac: bytes = b"",
         waited_s: float = 0.0,
+        astray: tuple[int, ...] = (),
     ) -> None:
         self.link = link
         self.data = data
@@ -218,6 +221,7 @@ class Dhcp6Received:
         self.is_multicast = is_multicast
         self.mac = mac
         self.waited_s = waited_s
+        self.astray = astray
 
 
 @dataclass(slots=True, frozen=True)

@@ -139,8 +139,10 @@ class Node:
         """Return False. Kept for drivers written for version 0.1, which skip :meth:`handle` if this is true."""
         return False
 
-    def is_known(self, event: e.DhcpReceived) -> bool:
+    def is_known(self, event: e.DhcpReceived | e.Dhcp6Received) -> bool:
         """Return whether a datagram appears to be from a current or former client, which has priority under load."""
+        if isinstance(event, e.Dhcp6Received):
+            return self._components.load_dhcp6().is_known(event)
         return self._components.admission.is_known(event)
 
     def deadline(self, now: float = -math.inf) -> float | None:
@@ -173,9 +175,7 @@ class Node:
         self._peers.older.is_upgraded = is_upgrade(event)
         components.restorer.restore(event, now)
         if context.config.policy.subnets6:
-            dhcp6 = components.load_dhcp6()
-            dhcp6.links.note_allocated([row.address for row in event.leases if not row.allocator])
-            dhcp6.former_prefixes.review(now)
+            components.load_dhcp6().restore(list(event.leases), now)
             components.on_links_changed(now)
         for claim in event.claims:
             components.peer_claims.restore(claim, now)

@@ -128,6 +128,7 @@ class Policy:
     ``ranges``: the dynamic addresses of networks that have no ranges of their own.
     ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
     ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
+    ``serves_options6``: DHCPv6 clients get options also on a link without an IPv6 subnet.
     ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
     """
 
@@ -153,6 +154,7 @@ class Policy:
     subnets6: tuple[Subnet6, ...] = ()
     relays6: tuple[Prefix, ...] = ()
     hosts: HostTable = field(default_factory=HostTable, repr=False, compare=False)
+    serves_options6: bool = False
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -219,6 +221,11 @@ class Policy:
                 places += [f" in subnet {network}" for network in reservation.subnets6]
             found += [(reservation, place) for place in places or [""]]
         return found
+
+    @property
+    def has_dhcp6(self) -> bool:
+        """Whether DHCPv6 is served."""
+        return bool(self.subnets6) or self.serves_options6
 
     @property
     def has_relays(self) -> bool:

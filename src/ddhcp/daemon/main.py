@@ -37,6 +37,7 @@ from .logs.setup import make_handler
 from .loop import Loop
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
 from .process.memory import settle_heap
+from .process.open_files import raise_open_file_limit
 from .process.privileges import Identity, create_directories, drop_privileges, find_identity, require_net_admin
 from .process.sd_notify import ServiceManager
 from .process.start_notes import report_start
@@ -111,6 +112,7 @@ def _run(
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
+    raise_open_file_limit()
     gc.disable()  # loading the stored leases creates no garbage
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()

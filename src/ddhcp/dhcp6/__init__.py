@@ -6,6 +6,7 @@ selects its port. Addresses are 128-bit integers. Protocol numbers are in :mod:`
 
 from ..dhcp import DecodeError
 from . import constants
+from ._addresses import is_link_local, mac_in_address, mac_in_duid
 from ._fqdn import fqdn_reply
 from ._ia import Ia, IaLease
 from ._message import MAX_RELAYS, Message, Relay
@@ -30,6 +31,9 @@ __all__ = [
     "build_reply",
     "constants",
     "fqdn_reply",
+    "is_link_local",
+    "mac_in_address",
+    "mac_in_duid",
     "pack_option",
     "parse_request",
     "reply_port",

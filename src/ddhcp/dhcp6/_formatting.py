@@ -66,6 +66,12 @@ def _format_vendor(data: bytes) -> str:
     return ", ".join((values.number_formatter(_NUMBER_SIZE)(data[:_NUMBER_SIZE]), *suboptions))
 
 
+def _format_vendor_class(data: bytes) -> str:
+    if len(data) <= _NUMBER_SIZE:
+        raise ValueError
+    return f"{values.number_formatter(_NUMBER_SIZE)(data[:_NUMBER_SIZE])}, {_format_strings(data[_NUMBER_SIZE:])}"
+
+
 _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.ADDRESS: _format_address,
     Kind.ADDRESSES: _format_addresses,
@@ -79,5 +85,6 @@ _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.DOMAINS: values.format_domains,
     Kind.TIME_SERVERS: _format_time_servers,
     Kind.VENDOR: _format_vendor,
+    Kind.VENDOR_CLASS: _format_vendor_class,
     Kind.BYTES: values.format_hex,
 }

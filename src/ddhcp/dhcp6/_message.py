@@ -10,6 +10,7 @@ from typing import Final
 
 from ..dhcp import DecodeError, Fqdn
 from . import constants as c
+from ._addresses import is_link_local
 from ._fqdn import decode_fqdn6
 from ._ia import Ia, decode_ia
 from ._wire import pack_option, read_codes, read_options, read_status, read_strings
@@ -160,11 +161,16 @@ class Message:
 
     @property
     def link_address(self) -> int:
-        """The innermost link-address that is not zero, which identifies the client's link (RFC 8415 13.1); else 0."""
+        """The link-address that identifies the client's link (RFC 8415 13.1); 0 if no relay is a router.
+
+        It is the innermost one that is not zero. A link-local one fits any link, so it counts only if all are.
+        """
+        found = 0
         for relay in reversed(self.relays):
-            if relay.link_address:
+            if relay.link_address and not is_link_local(relay.link_address):
                 return relay.link_address
-        return 0
+            found = found or relay.link_address
+        return found
 
     @property
     def interface_id(self) -> bytes:

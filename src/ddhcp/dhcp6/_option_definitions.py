@@ -25,6 +25,7 @@ class Kind(enum.Enum):
     DOMAINS = "a list of domain names"
     TIME_SERVERS = "a list of IPv6 addresses and domain names"
     VENDOR = 'an enterprise number and its sub-options ("4491, 1=0a0b, 2=text:abc")'
+    VENDOR_CLASS = 'text, after an optional enterprise number ("343, HTTPClient")'
     BYTES = "bytes in hexadecimal"
 
 
@@ -56,7 +57,7 @@ _DEFINITIONS: tuple[tuple[int, Kind, int, str], ...] = (
     (13, _K.BYTES, 8415, "status-code status"),
     (14, _K.BYTES, 8415, "rapid-commit"),
     (15, _K.STRINGS, 8415, "user-class"),
-    (16, _K.BYTES, 8415, "vendor-class"),
+    (16, _K.VENDOR_CLASS, 8415, "vendor-class"),
     (17, _K.VENDOR, 8415, "vendor-specific vendor-opts vendor-options"),
     (18, _K.BYTES, 8415, "interface-id"),
     (19, _K.BYTES, 8415, "reconfigure-message reconf-msg"),

@@ -8,6 +8,7 @@ from ipaddress import IPv6Address
 from ..dhcp import _option_encoding as values
 from ._option_definitions import OPTIONS, Kind, kind_of, option_code, option_name
 from ._wire import pack_option
+from .constants import UEFI_ENTERPRISE
 
 MAX_OPTION = 4096  # bytes in a value; a reply above 1232 bytes already needs fragments on some paths
 NTP_ADDRESS, NTP_MULTICAST, NTP_NAME = 1, 2, 3  # the sub-options of option 56 (RFC 5908 4)
@@ -90,6 +91,16 @@ def _encode_vendor(value: object) -> bytes:
     return values.unsigned(4)(enterprise) + b"".join(map(_encode_suboption, suboptions))
 
 
+def _encode_vendor_class(value: object) -> bytes:
+    try:
+        return values.encode_hex(value)
+    except ValueError:
+        first, *others = values.as_items(value)
+    if others and str(first).strip().isdecimal():
+        return values.unsigned(4)(first) + _encode_strings(others)
+    return UEFI_ENTERPRISE.to_bytes(4, "big") + _encode_strings(value)
+
+
 _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.ADDRESS: _encode_address,
     Kind.ADDRESSES: _encode_addresses,
@@ -103,6 +114,9 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.DOMAINS: values.encode_domains,
     Kind.TIME_SERVERS: _encode_time_servers,
     Kind.VENDOR: _encode_vendor,
+    Kind.VENDOR_CLASS: _encode_vendor_class,
     Kind.BYTES: values.encode_hex,
 }
-_SINGLE = frozenset((Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.BYTES))
+_SINGLE = frozenset(
+    (Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.VENDOR_CLASS, Kind.BYTES)
+)

@@ -10,6 +10,7 @@ ALL_SERVERS: Final = 0xFF02_0000_0000_0000_0000_0000_0001_0002
 ADDRESS_SIZE: Final = 16
 ADDRESS_BITS: Final = 128
 INFINITY: Final = 0xFFFFFFFF
+UEFI_ENTERPRISE: Final = 343  # the enterprise number in the vendor class of UEFI firmware
 
 SOLICIT: Final = 1
 ADVERTISE: Final = 2

@@ -1,9 +1,10 @@
-"""Tell the type and sender of a DHCPv6 message without decoding it."""
+"""Tell the type, sender and relays of a DHCPv6 message without decoding it."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from ._message import MAX_RELAYS
 from .constants import OPT_CLIENT_ID, OPT_RELAY_MESSAGE, RELAY_FORWARD
 
 _RELAY_HEADER: Final = 34
@@ -29,3 +30,16 @@ def summarise(data: bytes) -> tuple[int, bytes]:
         if not is_at_message:
             at += length
     return kind, b""
+
+
+def link_addresses(data: bytes) -> list[int]:
+    """Return the link-address of each Relay-forward around a message, outermost first."""
+    found: list[int] = []
+    at, size = 0, len(data)
+    while at + _RELAY_HEADER <= size and data[at] == RELAY_FORWARD and len(found) < MAX_RELAYS:
+        found.append(int.from_bytes(data[at + 2 : at + 18], "big"))
+        at += _RELAY_HEADER
+        while at + 4 <= size and data[at] << 8 | data[at + 1] != OPT_RELAY_MESSAGE:
+            at += 4 + (data[at + 2] << 8 | data[at + 3])
+        at += 4
+    return found

@@ -368,6 +368,9 @@ SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
 SUBNET_RELAYS: Setting[_Networks] = Setting(
     "relays", _SOURCES, (), "Relay agents (giaddr or link-address) that select this subnet"
 )
+SUBNET_INTERFACE_ID: Setting[_Names] = Setting(
+    "interface-id", OneOrMore(OCTETS, MAX_PORTS), (), "Relay agents' Interface-Ids that select this IPv6 subnet"
+)
 SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(
     "only",
     _CLASSES,
@@ -385,7 +388,7 @@ SUBNET = Entries(
     "DHCPv6 options.",
     (
         SUBNET_NETWORK, NAME, SUBNET_RANGES, PREFIX_POOLS, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
-        SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS, OWN_OPTIONS6,
+        SUBNET_INTERFACE_ID, SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS, OWN_OPTIONS6,
     ),
     MAX_SUBNETS, PROFILE, reloadable=True, required=("network",),
     example={

@@ -33,6 +33,16 @@ def networks6(settings: Settings) -> list[IPv6Network]:
     return [x for each in settings.all_of(dhcp.SUBNET) if isinstance(x := each.get(dhcp.SUBNET_NETWORK), IPv6Network)]
 
 
+def has_options6(settings: Settings) -> bool:
+    """Return whether ``[options6]`` has a value, which clients then get on every link."""
+    return any(settings[dhcp.GLOBAL_OPTIONS6].values())
+
+
+def has_dhcp6(settings: Settings) -> bool:
+    """Return whether DHCPv6 is served."""
+    return bool(networks6(settings)) or has_options6(settings)
+
+
 def read_fields(fields: Mapping[str, Setting[object]], table: Mapping[str, object], read: Read) -> dict[str, Any]:
     """Convert the TOML table of a reservation, class or subnet, whose keys are all in ``fields``."""
     values: dict[str, Any] = {}

@@ -106,11 +106,11 @@ def search_list(code: int, value: bytes) -> bytes:
 def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
     """Return the DHCPv6 options for the IPv6 DNS and NTP servers and the search list in a table of DHCPv4 options."""
     found = {}
-    if servers := options.get(IPV6_PART | OPT_DNS):
+    if (servers := _ipv6_part(options, OPT_DNS)) is not None:
         found[DNS_SERVERS] = servers
-    if servers := options.get(IPV6_PART | OPT_NTP):
+    if (servers := _ipv6_part(options, OPT_NTP)) is not None:
         found[_SNTP_SERVERS] = servers
-        found |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers))
+        found |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers)) if servers else {_NTP_SERVERS: b""}
     if OPT_DOMAIN_SEARCH in options:
         found[SEARCH_LIST] = search_list(OPT_DOMAIN_SEARCH, options[OPT_DOMAIN_SEARCH])
     return found
@@ -120,6 +120,11 @@ def ipv6_servers(options6: Mapping[int, bytes]) -> dict[int, bytes]:
     """Reverse :func:`implied_by` for the DNS and NTP servers."""
     pairs = ((OPT_DNS, DNS_SERVERS), (OPT_NTP, _SNTP_SERVERS))
     return {IPV6_PART | code: options6[code6] for code, code6 in pairs if options6.get(code6)}
+
+
+def _ipv6_part(options: Mapping[int, bytes], code: int) -> bytes | None:
+    """Return the IPv6 servers in an option; b"" if it is empty, which suppresses both families; else None."""
+    return options.get(IPV6_PART | code, b"" if options.get(code) == b"" else None)
 
 
 OPTIONS6 = _Options6()

@@ -16,7 +16,7 @@ from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
 from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
-from .families import networks4, networks6
+from .families import has_dhcp6, has_options6, networks4
 from .option_match import conditions, exact_ports, port_conditions
 from .options import IPV6_PART, ipv4_part
 from .setting import Entries, Entry, Problem, Setting, Settings
@@ -25,7 +25,7 @@ from .value_types import did_you_mean
 T = TypeVar("T")
 _Result = tuple[core.Policy | None, list[Problem]]
 
-_IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
+_IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
     **dict.fromkeys((dhcp.NEXT_SERVER, dhcp.BOOT_FILE, dhcp.SERVER_NAME), "use boot-url"),
@@ -135,6 +135,7 @@ def _read(settings: Settings) -> _Result:
             denied=frozenset(settings[dhcp.DENY]),
             relays=_networks(settings[dhcp.RELAYS]),
             relays6=_prefixes(settings[dhcp.RELAYS]),
+            serves_options6=has_options6(settings),
             relay_interfaces=settings[dhcp.RELAY_INTERFACES],
             ranges=_ranges(settings[dhcp.RANGES]),
             ignore_client_id=settings[dhcp.IGNORE_CLIENT_ID],
@@ -288,7 +289,7 @@ def _global_profile(settings: Settings) -> core.Profile:
     options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
     _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options, {})  # validates them together
-    if not networks6(settings):
+    if not has_dhcp6(settings):
         return _make_profile(get, None, {}, {})
     implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
     return _make_profile(get, None, {}, implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
@@ -410,6 +411,7 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
         prefix_pools=tuple(core.PrefixPool(_prefix(x.prefix), x.length, x.only) for x in entry.get(dhcp.PREFIX_POOLS)),
         relays=_prefixes(entry.get(dhcp.SUBNET_RELAYS)),
         is_dynamic=is_dynamic,
+        interface_ids=entry.get(dhcp.SUBNET_INTERFACE_ID),
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=replace(profile, options6={**_default_search_list(settings, profile.options), **profile.options6}),

@@ -14,7 +14,7 @@ from . import dhcp, failover, names
 from .addresses import NETWORK, AddressRange
 from .duid import DUID
 from .durations import Seconds
-from .families import networks4, networks6
+from .families import has_dhcp6, networks4
 from .hook_events import EVENT_NAMES
 from .listen_address import parse_listen
 from .peer_hosts import check_peer_host
@@ -440,7 +440,7 @@ def has_ipv4_pool(settings: Settings) -> bool:
 
 def expects_ipv4(settings: Settings) -> bool:
     """Return whether a client interface without an IPv4 address is a fault: not if only IPv6 is configured."""
-    return has_ipv4_pool(settings) or not networks6(settings)
+    return has_ipv4_pool(settings) or not has_dhcp6(settings)
 
 
 def _check_ipv6_only(settings: Settings) -> list[Problem]:

@@ -135,7 +135,8 @@ def test_relayed_clients_outlive_a_restart_and_a_death():
     lan.start(0)
     lan.kill(1)
     assert {client: client.rebind() for client in held} == held
-    assert {len(each) for each in booted(lan, 60, relays=relays).values()} == {2}
+    paths = [[replace(relays[0], peer_address=address("fe80::100") + number)] for number in range(60)]
+    assert {len(lan.client(relays=each).boot()) for each in paths} == {2}
 
 
 class Mesh6(Lan6):

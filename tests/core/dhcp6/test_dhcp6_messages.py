@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.dhcp6.pool_choice import MAX_IAS_PER_CLIENT
+from ddhcp.core.clients.dhcp6.holders import MAX_IAS_PER_CLIENT
 from ddhcp.core.policy import ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
 from ddhcp.dhcp6 import Ia, IaLease, Message, Relay
 from ddhcp.dhcp6 import constants as c
@@ -290,3 +290,94 @@ def test_a_client_that_finds_a_pool_full_asks_less_and_less_often():
     assert (len(late.boot()), t1_s()) == (1, 60), "a restart begins the back-off again"
     first.send(c.RELEASE)
     assert (len(late.renew()), t1_s()) == (2, LEASE_S // 2)
+
+
+@pytest.mark.parametrize("duid", [b"\0\3\0\1" + mac(7), b"\0\1\0\1time" + mac(7)], ids=["DUID-LL", "DUID-LLT"])
+def test_a_mac_address_in_the_duid_counts_unless_the_relay_tells_another(duid):
+    lan = server(SUBNET, FAR, reservations=(Reservation((mac(7),), address6=address("2001:db8:2::7")),))
+    assert lan.client(kinds=[NA], duid=duid, relays=relay(mac=b"\0\1" + mac(8))).boot() != ["2001:db8:2::7"]
+    assert lan.client(kinds=[NA], duid=duid, relays=relay()).boot() == ["2001:db8:2::7"]
+
+
+@pytest.mark.parametrize("reserved", ["2001:db8:1000:100::/56", "2001:db8:ff00:200::/56"], ids=["in a pool", "outside"])
+def test_a_replaced_router_gets_a_prefix_and_later_that_of_its_line(reserved):
+    lan = server(reservations=(Reservation(circuit_ids=(b"line",), prefix6=prefix(reserved)),))
+    old, new = (lan.client(kinds=[PD], relays=relay("2001:db8:1::fe", port=b"line")) for _ in range(2))
+    assert old.boot() == [reserved]
+    assert new.boot() not in ([], [reserved])
+    assert lan.logged("dhcp6-reservation-unavailable")
+    old.send(c.RELEASE)
+    assert new.renew() == [reserved]
+
+
+def test_a_hint_counts_in_any_position_and_for_a_router_that_has_a_prefix():
+    pools = (PrefixPool(prefix("2001:db8:2000::/48"), 64), *SUBNET.prefix_pools)
+    lan = server(replace(SUBNET, prefix_pools=pools))
+
+    def offered(client, *named):
+        return valid(client.send(c.SOLICIT, [ia(PD, *named)]), PD)[0]
+
+    router = lan.client(kinds=[PD])
+    (held,) = router.boot()
+    assert offered(router, "::/56", held) == offered(router, held, "::/56") == offered(router, "::/64") == held
+    assert offered(router, "::/56").endswith("/56")
+    for foreign in ("2001:db8:9999::/64", held):
+        assert offered(lan.client(), "::/56", foreign).endswith("/56")
+        assert offered(lan.client(), foreign, "::/56").endswith("/56")
+    router.ias = [ia(PD, offered(router, "::/56"))]
+    wider = valid(router.send(c.REQUEST), PD)
+    assert router.boot() == wider != [held]
+
+
+def test_a_relay_with_a_link_local_address_is_placed_by_an_outer_relay_or_its_interface_id():
+    named = Subnet6(prefix("2001:db8:3::/64"), interface_ids=(b"vlan3",))
+    lan = server(SUBNET, FAR, named)
+    assert address(lan.client(kinds=[NA], relays=relay() + relay("fe80::1")).boot()[0]) in FAR.network
+    assert address(lan.client(kinds=[NA], relays=relay("fe80::1", port=b"vlan3")).boot()[0]) in named.network
+    assert lan.client(relays=relay("fe80::1", port=b"vlan4")).send(c.SOLICIT) is None
+    lan.edit(relays6=(prefix("2001:db8:9::1"),))
+    assert lan.client(relays=relay("fe80::1", port=b"vlan3")).send(c.SOLICIT) is None
+
+
+@pytest.mark.parametrize("sent", [b"\x09localhost", b""])
+def test_a_host_is_told_its_reserved_name_although_none_is_published(sent):
+    client = server(reservations=(Reservation((mac(1),), hostname=b"printer"),)).client(options={39: b"\1" + sent})
+    client.boot()
+    assert client.reply.fqdn.labels == (b"printer",)
+
+
+def test_options_alone_need_no_subnet():
+    everyone = Profile(options6={c.OPT_DNS_SERVERS: address("2001:db8::53").to_bytes(16, "big")})
+    hosts = (Reservation((mac(2),), profile=Profile(options6={c.OPT_DNS_SERVERS: b""})),)
+    lan = Lan6(1, policy=Policy(everyone, hosts, serves_options6=True))
+    client, reserved = (lan.client(options={c.OPT_ORO: b"\0\x17"}) for _ in range(2))
+    assert everyone.options6.items() <= client.send(c.INFORMATION_REQUEST, []).options.items()
+    assert c.OPT_DNS_SERVERS not in reserved.send(c.INFORMATION_REQUEST, []).options
+    assert client.send(c.SOLICIT) is None, "another server may have addresses"
+
+
+@pytest.mark.parametrize("suppressed", [{}, {c.OPT_PREFERENCE: b"", c.OPT_VENDOR_CLASS: b""}])
+def test_uefi_http_boot_gets_its_vendor_class_and_an_empty_value_suppresses_what_the_server_adds(suppressed):
+    lan = server(everyone=Profile(options6={c.OPT_BOOT_URL: b"http://x/", **suppressed}))
+    firmware = lan.client(options={c.OPT_ORO: b"\0\x3b", 16: b"\0\0\1\x57\0\x0fHTTPClient:Arch"})
+    advertise = firmware.send(c.SOLICIT)
+    assert advertise.vendor_class == (b"" if suppressed else b"HTTPClient")
+    assert (c.OPT_PREFERENCE in advertise.options) == (not suppressed)
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_client_gets_a_unique_local_and_a_global_address(servers):
+    local = Subnet6(prefix("fd00:1::/64"), interface="client0")
+    hosts = tuple(Reservation((mac(1),), address6=address(each)) for each in ("fd00:1::9", "2001:db8:1::9"))
+    lan = Lan6(servers, policy=Policy(subnets6=(SUBNET,)))
+    reserved, early, late = (lan.client(kinds=[NA]) for _ in range(3))
+    first = early.boot()
+    lan.edit(subnets6=(local, SUBNET), reservations=hosts)
+    assert reserved.boot() == reserved.renew() == ["2001:db8:1::9", "fd00:1::9"]
+    assert early.renew()[:1] == first
+    for client, held in ((early, early.held), (late, late.boot())):
+        assert [address(each) in local.network for each in held] == [False, True]
+        assert client.renew() == client.rebind() == client.boot() == held
+        assert [(each.kind, each.status) for each in client.reply.ias] == [(NA, None)]
+    assert [each.status for each in late.send(c.RELEASE).ias] == [c.STATUS_SUCCESS]
+    assert {arguments[1] for _, arguments in lan.hooks if arguments[0] == "release6"} == set(late.held)

@@ -60,6 +60,7 @@ class Subnet6:
     """An IPv6 subnet. It is selected by an interface address, by a relay's link-address, or by ``relays``.
 
     The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
+    ``interface_ids``: the Interface-Ids of relay agents that select it, before any address does.
     """
 
     network: Prefix
@@ -71,6 +72,7 @@ class Subnet6:
     only: tuple[str, ...] = ()
     interface: str = ""
     is_dynamic: bool = True
+    interface_ids: tuple[bytes, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.name:

@@ -35,6 +35,11 @@ def lease_text(address: int, length: int) -> str:
     return address_text(address) if length == BITS else f"{address_text(address)}/{length}"
 
 
+def is_unique_local(address: int) -> bool:
+    """Return whether an address is in fc00::/7 (RFC 4193), and so of no use beyond its site."""
+    return address >> 121 == 0xFC >> 1
+
+
 @dataclass(frozen=True, slots=True)
 class Prefix:
     """An IPv6 prefix; a single address is one of length 128."""

@@ -69,7 +69,7 @@ class Links:
         client_interfaces: Iterable[str],
         counters: MutableMapping[str, int],
         detect_defaults: Callable[[Interface], Surroundings] | None = None,
-        is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
+        is_known: Callable[[e.DhcpReceived | e.Dhcp6Received], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
         policy: Callable[[], Policy] = Policy,
         lacks_policy: Callable[[Interface], bool] = lambda interface: False,
@@ -129,7 +129,7 @@ class Links:
         from .dhcp6.links6 import Links6  # a DHCPv4 server does not load it
 
         if self._links6 is None:
-            self._links6 = Links6(self._selector, self._log, self._feed, self._counters, self._policy)
+            self._links6 = Links6(self._selector, self._log, self._feed, self._counters, self._policy, self._is_known)
         return self._links6
 
     def clients_without_policy(self) -> list[str]:
@@ -347,7 +347,7 @@ class Links:
             self._rescan_at = now + DETECT_DEFAULTS_S if has_defaults else math.inf
 
     def _refresh_dhcp6(self, interfaces: dict[str, Interface | None], now: float) -> bool:
-        if self._policy().subnets6:
+        if self._policy().has_dhcp6:
             return self._load_dhcp6().refresh(interfaces, now)
         if self._links6 is not None:
             self._links6.refresh({}, now)

@@ -40,9 +40,10 @@ class Route:
 
 
 def route_to(address: int, via: int = 0) -> Route | None:
-    """The best route to an IPv4 address, None if there is none. ``via``: the index of an interface that it must use."""
-    wanted = address.to_bytes(4, "big")
-    query = _ROUTE_INFO.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
+    """The best route to an address of either family, None if there is none. ``via``: the interface that it must use."""
+    family, size = (socket.AF_INET6, 16) if address >> 32 else (socket.AF_INET, 4)
+    wanted = address.to_bytes(size, "big")
+    query = _ROUTE_INFO.pack(family, 8 * size, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
     query += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
     if via:
         query += _ATTRIBUTE.pack(_ATTRIBUTE.size + 4, _RTA_OIF) + via.to_bytes(4, sys.byteorder)
@@ -83,7 +84,7 @@ def carrier_of(interface: Interface, others: Iterable[Interface]) -> Interface:
 
 
 class ReversePathCheck:
-    """Checks that relayed messages arrive on an interface with a route to giaddr (RFC 3704 2.3). Caches results."""
+    """Checks that relayed messages arrive on an interface with a route to the relay (RFC 3704 2.3). Caches results."""
 
     def __init__(self) -> None:
         self._cache: OrderedDict[tuple[int, int], tuple[float, bool]] = OrderedDict()

@@ -78,6 +78,16 @@ EVENTS: tuple[LogEvent, ...] = (
         "dhcp6-address-declined", _W, "A DHCPv6 client found its address in use.",
         "Find the device with that address, and reserve it or take it out of the range.", **_CLIENT6, seconds=PROBATION,
     ),
+    _event(
+        "dhcp6-duid-shared", _W, "Two hosts send the same DUID and IAID, and so get the same address.",
+        "If they are clones, regenerate their machine-id or DUID.", duid="the DUID", iaid="IAID of the binding",
+        mac=MAC, other="the other host's MAC address",
+    ),
+    _event(
+        "dhcp6-foreign-server", _W, "A client has chosen a DHCPv6 server that is no node of this swarm.",
+        "Stop that server, unless it is meant to serve this link.", server="that server's DUID",
+        address="what it advertised", mac=MAC, link=LINK,
+    ),
     _event("dhcp6-too-many-declines", _W, "As `too-many-declines`, for DHCPv6.", **_CLIENT6),
     _event(
         "dhcp6-reservation-unavailable", _W, "As `reservation-unavailable`, for DHCPv6.", **_CLIENT6,

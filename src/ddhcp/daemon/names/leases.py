@@ -27,7 +27,6 @@ FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased 
 DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
 _LEASE_HOOKS = frozenset({"lease", "release", "lease6", "release6"})
 _MAC_SIZE = 6
-_DUIDS_WITH_MAC = {b"\0\1\0\1": 14, b"\0\3\0\1": 10}  # DUID-LLT and DUID-LL of Ethernet, with their sizes
 _ENDED_EARLY = frozenset({"released", "declined", "kept"})  # kept: ended here, but a replica has yet to agree
 
 
@@ -188,6 +187,6 @@ def _mac_of(binding: Binding6) -> bytes:
     """Return what best links a DHCPv6 client to its DHCPv4 lease: its MAC address, else the one in its DUID."""
     if len(binding.mac) == _MAC_SIZE:
         return binding.mac
-    if _DUIDS_WITH_MAC.get(binding.duid[:4]) == len(binding.duid):
-        return binding.duid[-_MAC_SIZE:]
-    return b"\1" + blake2b(binding.duid, digest_size=_MAC_SIZE - 1).digest()
+    from ...dhcp6 import mac_in_duid  # a DHCPv4 server does not load it
+
+    return mac_in_duid(binding.duid) or b"\1" + blake2b(binding.duid, digest_size=_MAC_SIZE - 1).digest()

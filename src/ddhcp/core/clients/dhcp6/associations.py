@@ -19,7 +19,7 @@ from ....primitives.octets import OCTETS
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...definitions.slot_plan import SlotPlan
-from ...ipv6.binding import leased_field
+from ...ipv6.binding import leased_field, read_binding
 from ...ipv6.prefix import BITS, lease_text
 from ...ipv6.slots import slot_of
 from ...state.client_log import client_fields6
@@ -35,14 +35,17 @@ from ..handlers.discover import DiscoverHandler
 from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
 from ..subnets.client_policy import ClientPolicy
-from .client_policy import THIS_SERVER, Policies6
+from .client_policy import LOCAL, THIS_SERVER, Policies6
+from .clones import Clones
 from .forwarded_grants import ForwardedGrants
+from .holders import Holders
 from .pool_choice import PoolChoice
 from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
 _SELECTED: Final = THIS_SERVER.to_bytes(4, "big")
+_XID_BITS: Final = 24
 _ENCODED_NAME: Final = 4  # flag E of option 81
 
 
@@ -52,7 +55,10 @@ class IaRequest(Translation):
     def __init__(
         self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, kind: int
     ) -> None:
-        super().__init__(xid=transaction.request.xid, chaddr=association.chaddr)
+        # Requests to peers are matched by xid and chaddr, and the groups of an IA have the same chaddr.
+        super().__init__(
+            xid=transaction.request.xid | (association.group == LOCAL) << _XID_BITS, chaddr=association.chaddr
+        )
         self.options[c4.OPT_MESSAGE_TYPE] = OCTETS[kind]
         self._owner = owner
         self._transaction = transaction
@@ -103,7 +109,7 @@ class Associations(Component):
         self, state: State, authority: Authority, termination: Termination, admission: Admission,
         discovers: DiscoverHandler, requests: RequestHandler, ack_nak: AckNakDecider,
         release_decline: ReleaseDeclineHandler, policies: Policies6, pools: PoolChoice, transactions: Transactions,
-        forwarded_grants: ForwardedGrants,
+        forwarded_grants: ForwardedGrants, holders: Holders,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
@@ -115,6 +121,8 @@ class Associations(Component):
         self._release_decline = release_decline
         self._policies = policies
         self._pools = pools
+        self.holders = holders
+        self._clones = Clones(state)
         self.transactions = transactions
         transactions.on_reply = self._release_withdrawn
         self.forwarded_grants = forwarded_grants
@@ -125,9 +133,12 @@ class Associations(Component):
         assert self._leases.plan.slots is not None
         return self._leases.plan.slots
 
-    def note(self, transaction: Transaction) -> None:
+    def note(self, transaction: Transaction, now: float) -> None:
         """Remember whose IAs these are, since the decision log knows only their digests."""
         for each in transaction.associations:
+            before = self.recent.get(each.chaddr)
+            if before is not None and before[1] != transaction.location:
+                self._clones.on_moved(transaction, each, before[1], now)
             remember(self.recent, each.chaddr, (each.identity, transaction.location), MAX_CLIENTS)
 
     def text_of(self, association: Association, slot: Address) -> str:
@@ -201,7 +212,7 @@ class Associations(Component):
             self._discovers.handle(exchange, now)
 
     def _is_over_limit(self, transaction: Transaction, association: Association, now: float) -> bool:
-        is_over = self._pools.has_too_many(transaction, association)
+        is_over = self.holders.has_too_many(transaction, association)
         if is_over:
             self._context.count("dhcp6.too_many_ias")
             self._decisions.note(association.chaddr, now, "REQUEST", "ignored", "too-many-identities")
@@ -214,7 +225,9 @@ class Associations(Component):
     ) -> None:
         if not self.transactions.is_current(transaction):
             return
-        if not self._holds(association, slot) and self._is_over_limit(transaction, association, now):
+        lease = self._leases.at(slot)
+        is_held = lease is not None and lease.state in HELD and lease.chaddr == association.chaddr
+        if not is_held and self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
         reserved = self._pools.reserved(transaction, association)
@@ -265,13 +278,16 @@ class Associations(Component):
         self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
     ) -> None:
         """Advertise what was offered to an IA, or request it if the message commits."""
-        association.is_waiting = False
+        was_waiting, association.is_waiting = association.is_waiting, False
         if transaction.commits:
             step = partial(self._request, transaction, association, slot, is_selecting=True)
             self._context.internal_events.append(Continuation(step))
             return
+        if was_waiting and self._is_over_limit(transaction, association, now):
+            self._refuse(transaction, association, unavailable(association), now)
+            return
         association.slot, association.lease_s = slot, lease_s
-        self._pools.count(transaction, association)
+        self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
 
     def on_ack(
@@ -283,7 +299,7 @@ class Associations(Component):
             granted = self._slots.leased_at(slot)
             others = [x for x in _named(association.ia) if (x.address, x.length) != granted]
             association.withdrawn = [IaLease(each.address, each.length) for each in others]
-        self._pools.count(transaction, association)
+        self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
 
     def on_nak(self, transaction: Transaction, association: Association) -> None:
@@ -295,8 +311,10 @@ class Associations(Component):
     # --- messages that end bindings -----------------------------------------------------------------
 
     def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
-        """Withdraw the offers to a client whose Request names another server."""
+        """Withdraw the offers to a client whose Request names another server, and count what it asks that for."""
         for each in transaction.associations:
+            for named in _named(each.ia)[:1]:
+                self.holders.count(transaction, each, slot_of(named.address, named.length))
             lease = self._pools.binding(transaction, each)
             if lease is not None:
                 message = self._message(transaction, each, c4.REQUEST, self._slots.pool_at(lease.address), None)
@@ -316,6 +334,8 @@ class Associations(Component):
         is_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
         if not is_elsewhere and not (self._holds(association, slot) and self._leases.binding(slot) is not None):
             return False
+        if self._is_at_other_machine(transaction, slot):
+            return False
         message = self._message(transaction, association, kind, self._slots.pool_at(slot), None)
         if kind == c4.RELEASE:
             message.ciaddr = slot
@@ -324,6 +344,14 @@ class Associations(Component):
             message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")
             self._release_decline.on_decline(message.new_exchange(), now)
         return True
+
+    def _is_at_other_machine(self, transaction: Transaction, slot: Address) -> bool:
+        """Return whether a lease went to another MAC address on the link. A DUID is easy to guess, or to clone."""
+        lease = self._leases.at(slot)
+        if lease is None or lease.state not in HELD or transaction.request.relays or not transaction.event.mac:
+            return False
+        held = read_binding(lease.identity, lease.relay_info)
+        return not held.is_relayed and held.mac not in (b"", transaction.event.mac)
 
 
 def _named(ia: Ia) -> list[IaLease]:

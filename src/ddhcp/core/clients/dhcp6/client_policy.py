@@ -12,9 +12,9 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
-from ...definitions.slot_plan import SlotPlan
+from ...definitions.slot_plan import NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6
-from ...ipv6.prefix import BITS, Prefix
+from ...ipv6.prefix import BITS, Prefix, is_unique_local
 from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
@@ -23,11 +23,16 @@ from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
 THIS_SERVER: Final = 1  # in place of option 54
+# The groups of pools, of each of which an IA gets one lease. That of prefixes is the option code of IA_PD.
+GLOBAL: Final = c.OPT_IA_NA
+LOCAL: Final = -c.OPT_IA_NA  # unique local addresses
 _ADDRESS_SIZE: Final = 16
 _ARCHITECTURE_4: Final = 93
 _ARCHITECTURE_6: Final = 61  # RFC 5970 3.3, with the values of DHCPv4
 _RFC_4361_PREFIX: Final = b"\xff\0\0\0\0"
 _NO_OPTIONS: Final = OptionSet({})
+_ANY_SUBNET: Final = Subnet6(Prefix(0, 0))  # stands in on a link without one, whose clients get options alone
+_NOWHERE: Final = -2  # the position of that subnet, for finding reservations
 
 
 @dataclass(slots=True)
@@ -35,6 +40,7 @@ class Terms:
     """What a client gets in one subnet. ``preferred_s``: 0 for the valid lifetime. ``domain``: for its FQDN."""
 
     options: dict[int, bytes]
+    suppressed: frozenset[int]  # by an empty value, also if the server would derive one
     forced: frozenset[int]
     valid_s: int
     preferred_s: int
@@ -46,7 +52,7 @@ class Terms:
 class Client:
     """What the configuration says about the clients on a link that have the same reservation and classes.
 
-    ``pools``: by IA option code, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
+    ``pools``: by group, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
     ``terms``: by subnet. ``denied``: why they are not served, "" if they are.
     """
 
@@ -57,10 +63,19 @@ class Client:
         self.subnets = subnets
         self.host = host
         self.denied = denied
-        self.pools: dict[int, list[int]] = {c.OPT_IA_NA: [], c.OPT_IA_PD: []}
+        self.pools: dict[int, list[int]] = {GLOBAL: [], LOCAL: [], c.OPT_IA_PD: []}
         self.reserved: dict[int, Address] = {}
         self.terms: dict[int, Terms] = {}
         self.policies: dict[tuple[int, Address | None], ClientPolicy] = {}  # by pool and reserved slot
+
+    def is_served(self, group: int) -> bool:
+        """Return whether a pool or a reservation of a group is for these clients."""
+        return bool(self.pools[group]) or group in self.reserved
+
+
+def group_of(address: int) -> int:
+    """Return the group of the pools that an address may be from."""
+    return LOCAL if is_unique_local(address) else GLOBAL
 
 
 class Policies6(Component):
@@ -69,7 +84,7 @@ class Policies6(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.version = 0
-        self._known: dict[tuple[str, tuple[int, ...], Reservation | None, int], Client] = {}
+        self._known: dict[tuple[str, tuple[int, ...], tuple[Reservation, ...], int], Client] = {}
         self._policy = self._context.config.policy
         self._index()
 
@@ -87,57 +102,62 @@ class Policies6(Component):
         self._hosts: ReservationIndex | None = None
         if slots is not None:
             self._context.cover_lease(max(subnet.profile.lease_time_s or 0 for subnet in slots.subnets))
-            if policy.reservations:
-                self._hosts = ReservationIndex(policy.hosts, ScopeNumber, partial(_located, slots=slots))
+        if policy.reservations:
+            located = partial(_located, slots=slots or SlotPlan((), (), ()))
+            self._hosts = ReservationIndex(policy.hosts, ScopeNumber, located)
 
-    def resolve(self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes) -> Client:
-        """Return what applies to the sender of a message. ``mac``: b"" if unknown."""
-        host, memberships = None, 0
+    def resolve(
+        self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes, port: dict[int, bytes]
+    ) -> Client:
+        """Return what applies to the sender of a message. ``mac``: b"" if unknown. ``port``: if it is trusted."""
+        hosts: tuple[Reservation, ...] = ()
+        memberships = 0
         if self._hosts is not None or self._policy.classes:
-            host, memberships = self._classify(request, subnets, mac)
-        key = (link.name, subnets, host, memberships)
+            sent = _as_dhcp4(request, mac)
+            hosts = self._hosts_of(sent, subnets, port)
+            memberships = self._classes.memberships(sent, hosts[0] if hosts else None, port)
+        key = (link.name, subnets, hosts, memberships)
         client = self._known.get(key)
         if client is None:
             if len(self._known) >= MAX_CACHED + 2 * len(self._policy.subnets6):
                 self._known.clear()
-            client = self._known[key] = self._make(link, subnets, host, memberships)
+            client = self._known[key] = self._make(link, subnets, hosts, memberships)
         return client
 
-    def _classify(self, request: Message, subnets: tuple[int, ...], mac: bytes) -> tuple[Reservation | None, int]:
-        sent, port = _as_dhcp4(request, mac), self.trusted_port(request)
-        host = None
-        for subnet in subnets if self._hosts is not None else ():
-            assert self._hosts is not None
-            found = self._hosts.of(sent, ScopeNumber(subnet), port)
-            address = None if found is None else found.address6
-            host = host if found is None else found
-            if address is not None and address in self._policy.subnets6[subnet].network:
-                break
-        return host, self._classes.memberships(sent, host, port)
+    def _hosts_of(self, sent: Message4, subnets: tuple[int, ...], port: dict[int, bytes]) -> tuple[Reservation, ...]:
+        """Return a client's reservations in the subnets of its link, first those with an address there."""
+        at_home: list[Reservation] = []
+        others: list[Reservation] = []
+        for subnet in subnets or (_NOWHERE,):
+            host = self._hosts.of(sent, ScopeNumber(subnet), port) if self._hosts is not None else None
+            if host is not None and subnets and host.address6 is not None:
+                (at_home if host.address6 in self._policy.subnets6[subnet].network else others).append(host)
+            elif host is not None:
+                others.append(host)
+        return (*at_home, *reversed(others))
 
-    def trusted_port(self, request: Message) -> dict[int, bytes]:
-        """Return the relay's port as sub-options of option 82. That of a bridge counts only if switches are trusted."""
-        if not request.relays or not (request.link_address or self._policy.trusts_option_82):
-            return {}
-        return {c4.RELAY_CIRCUIT_ID: request.interface_id, c4.RELAY_REMOTE_ID: request.remote_id}
-
-    def _make(self, link: ClientLink6, subnets: tuple[int, ...], host: Reservation | None, memberships: int) -> Client:
-        slots = self._policy.slots
-        assert slots is not None
+    def _make(
+        self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
+    ) -> Client:
+        here, host = [self._policy.subnets6[x] for x in subnets], hosts[0] if hosts else None
         classes = tuple(
             each
             for each in self._classes.named(memberships)
-            if not (each.subnets or each.subnets6) or any(_is_among(slots.subnets[x], each.subnets6) for x in subnets)
+            if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in here)
         )
-        client = Client(link, subnets, host, denial(host, classes))
+        client, slots = Client(link, subnets, host, denial(host, classes)), self._policy.slots
+        if slots is None or not subnets:
+            client.terms[NO_SUBNET] = self.terms(link, _ANY_SUBNET, classes, host)
+            return client
         for subnet in subnets:
             client.terms[subnet] = self.terms(link, slots.subnets[subnet], classes, host)
             for pool in slots.pools_of[subnet]:
-                only = self._classes.of(slots.pools[pool].only)
+                only, is_address = self._classes.of(slots.pools[pool].only), slots.pools[pool].length == BITS
                 if slots.dynamic[pool] and (not only or only & memberships):
-                    client.pools[c.OPT_IA_NA if slots.pools[pool].length == BITS else c.OPT_IA_PD].append(pool)
-        if host is not None:
-            client.reserved = _reserved_slots(host, subnets, slots)
+                    group = group_of(slots.subnets[subnet].network.first) if is_address else c.OPT_IA_PD
+                    client.pools[group].append(pool)
+        for each in reversed(hosts):
+            client.reserved.update(_reserved_slots(each, subnets, slots))
         return client
 
     def terms(
@@ -156,7 +176,8 @@ class Policies6(Component):
         for layer in layers:
             domain = layer.options.get(c4.OPT_DOMAIN_NAME, domain)
         return Terms(
-            {code: value for code, value in options.items() if value},  # an empty value removes an option
+            {code: value for code, value in options.items() if value},
+            frozenset([code for code, value in options.items() if not value]),
             frozenset(code for layer in layers for code in layer.forced6),
             most_specific(layers, "lease_time_s", None) or self._context.lease_time_s,
             most_specific(layers, "preferred_lifetime_s", None) or 0,
@@ -167,21 +188,23 @@ class Policies6(Component):
 
     def terms_of(self, client: Client, pool: int) -> Terms:
         """Return a client's terms in the subnet of a pool."""
-        assert self._policy.slots is not None
-        return client.terms.get(self._policy.slots.pools[pool].subnet) or client.terms[client.subnets[0]]
+        slots = self._policy.slots
+        found = client.terms.get(slots.pools[pool].subnet) if slots is not None else None
+        return found or next(iter(client.terms.values()))
 
     def for_pipeline(self, client: Client, pool: int, reserved: Address | None) -> ClientPolicy:
         """Return the policy of one of a client's IAs. ``reserved``: the slot that is reserved for this IA."""
         policy = client.policies.get((pool, reserved))
         if policy is None:
-            terms = self.terms_of(client, pool)
+            terms, slots = self.terms_of(client, pool), self._policy.slots
+            host = slots.reserved[reserved] if slots is not None and reserved is not None else None
             policy = client.policies[pool, reserved] = ClientPolicy(
                 link=ClientLink(client.link.name, NO_ADDRESS, 0, client.link.mac),
                 scope=ScopeNumber(self._leases.plan.ipv4_scopes + pool), network=Network(Address(FIRST_SLOT)), source=0,
                 server_id=THIS_SERVER, options=_NO_OPTIONS, options_with_nul=_NO_OPTIONS, lease_s=terms.valid_s,
                 min_s=terms.valid_s, max_s=terms.valid_s, next_server=0, boot_file=b"", server_name=b"",
                 broadcast=Broadcast.AS_ASKED, v6only=False, domain=terms.domain,
-                reservation=client.host if reserved is not None else None, reserved=reserved, denied="",
+                reservation=host, reserved=reserved, denied="",
                 t1_s=terms.t1_s, t2_s=terms.t2_s,
             )  # fmt: skip
         return policy
@@ -208,7 +231,7 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
     found: dict[int, Address] = {}
     is_at_home = host.address6 is None or slots.subnet_at(host.address6) in subnets
     if host.address6 is not None and is_at_home and (slot := slots.slot_of(host.address6, BITS)) is not None:
-        found[c.OPT_IA_NA] = slot
+        found[group_of(host.address6)] = slot
     if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
         pool = slots.pool_at(slot)
         if slots.pools[pool].subnet in subnets if pool else is_at_home:

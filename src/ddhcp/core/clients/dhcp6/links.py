@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from ....dhcp6 import Message
-from ....dhcp6.constants import OPT_DNS_SERVERS
+from ....dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
+from ....dhcp6 import Message, is_link_local
+from ....dhcp6.constants import OPT_DNS_SERVERS, OPT_INTERFACE_ID
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.address_space import AddressSpace
 from ...definitions.slot_plan import NO_SUBNET, SlotPlan
-from ...events import ClientLink, ClientLink6
+from ...events import ClientLink, ClientLink6, Dhcp6Received
 from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slots import tag_of
 from ...policy import Policy
@@ -43,7 +44,11 @@ class Links6(Component):
     def refresh(self) -> None:
         """Apply changed links or subnets."""
         self._on_links: dict[str, tuple[int, ...]] = {}
-        self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
+        self._by_relay: dict[int, dict[int, list[int]]] = {}  # all listed ones: by host bits, then by prefix
+        self._by_interface_id: dict[bytes, list[int]] = {}
+        self._beside: dict[int, tuple[int, ...]] = {}  # by subnet on a client link: all subnets of that link
+        for relay in self._context.config.policy.relays6:
+            self._subnets_of(relay)
         self.attached: list[ScopeNumber] = []
         self.own_slots: list[Address] = []
         slots = self.slots
@@ -53,10 +58,13 @@ class Links6(Component):
         for number, subnet in enumerate(slots.subnets):
             by_interface.setdefault(subnet.interface, []).append(number)
             for relay in subnet.relays:
-                self._by_relay.setdefault(BITS - relay.length, {}).setdefault(relay.first, []).append(number)
+                self._subnets_of(relay).extend(() if subnet.interface_ids else (number,))
+            for interface_id in subnet.interface_ids:
+                self._by_interface_id.setdefault(interface_id, []).append(number)
         for link in self.links.values():
             found = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
             self._on_links[link.name] = tuple(sorted({*found, *by_interface.get(link.name, ())}))
+        self._beside = {number: each for each in reversed(self._on_links.values()) for number in each}
         own = [address for link in self.links.values() for address, _ in link.addresses]
         self.own_slots = [slot for address in own if (slot := slots.slot_of(address, BITS)) is not None]
         named = [slots.slot_of(address, BITS) for address in _infrastructure(self._context.config.policy)]
@@ -65,6 +73,9 @@ class Links6(Component):
                 self._address_space.exclude(slot)
         scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
         self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
+
+    def _subnets_of(self, relay: Prefix) -> list[int]:
+        return self._by_relay.setdefault(BITS - relay.length, {}).setdefault(relay.first, [])
 
     def _scopes(self, slots: SlotPlan, subnets: Iterable[int]) -> list[ScopeNumber]:
         first = self._leases.plan.ipv4_scopes
@@ -81,7 +92,8 @@ class Links6(Component):
             return frozenset()
         subnets = {number for found in self._on_links.values() for number in found}
         for number, subnet in enumerate(slots.subnets):
-            if subnet.relays or self._context.config.policy.relays6 or subnet.network in self._relayed:
+            is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
+            if is_listed or subnet.network in self._relayed:
                 subnets.add(number)
         return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
 
@@ -125,18 +137,65 @@ class Links6(Component):
     def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:
         """Return the subnets of a client's link; none if they are not served, or not for this relay."""
         slots, address = self.slots, request.link_address
-        if slots is None or not address:  # without one, the relay is a bridge on the link (RFC 6221)
+        if not address:  # the relay, if any, is a bridge on the link (RFC 6221)
             return self.subnets_on(link)
+        if slots is None:
+            return ()
+        for relay in reversed(request.relays) if self._by_interface_id else ():
+            named = self._by_interface_id.get(relay.options.get(OPT_INTERFACE_ID, b""), ())
+            if named:
+                return tuple([number for number in named if self._admits(number, address, source)])
+        innermost = next(each.link_address for each in reversed(request.relays) if each.link_address)
+        if innermost != address and (listed := self._behind(innermost)):
+            return tuple(sorted(listed))
         found, containing = self._behind(address), slots.subnet_at(address)
         if containing is None:
             return tuple(sorted(found or self._behind(source)))
-        relays = (*slots.subnets[containing].relays, *self._context.config.policy.relays6)
-        if not relays or any(address in each or source in each for each in relays):
-            found.update(next((x for x in self._on_links.values() if containing in x), (containing,)))
+        if self._admits(containing, address, source):
+            found.update(self._beside.get(containing, (containing,)))
         return tuple(sorted(found))
+
+    def _admits(self, subnet: int, address: int, source: int) -> bool:
+        policy = self._context.config.policy
+        relays = (*policy.subnets6[subnet].relays, *policy.relays6)
+        return not relays or any(address in each or source in each for each in relays)
 
     def _behind(self, relay: int) -> set[int]:
         return {x for bits, subnets in self._by_relay.items() for x in subnets.get(relay >> bits << bits, ())}
+
+    def is_listed(self, relay: int) -> bool:
+        """Return whether any ``relays`` contains an address."""
+        return any(relay >> bits << bits in prefixes for bits, prefixes in self._by_relay.items())
+
+    def is_elsewhere(self, request: Message, event: Dhcp6Received) -> bool:
+        """Return whether a relayed message came by an interface that does not lead to its relay.
+
+        Any host can forge one. A listed relay whose source address passes is believed about the links behind it.
+        """
+        address, slots = request.link_address, self.slots
+        if not address or event.link in self._context.config.policy.relay_interfaces:
+            return False
+        if event.source in event.astray:
+            return True
+        subnet = slots.subnet_at(address) if slots is not None else None
+        is_other_link = subnet in self._beside and subnet not in self.subnets_on(event.link)
+        is_vouched_for = not is_link_local(event.source) and self.is_listed(event.source)
+        return (is_other_link or address in event.astray) and not is_vouched_for
+
+    def trusted_port(self, request: Message, subnets: tuple[int, ...], source: int) -> dict[int, bytes]:
+        """Return the relay's port as sub-options of option 82.
+
+        Unless switches are trusted, that of a bridge does not count. Nor, once any relay is listed, does that of an
+        unlisted one in a link's own subnet.
+        """
+        address = request.link_address
+        if not request.relays:
+            return {}
+        if not self._context.config.policy.trusts_option_82:
+            is_neighbour = bool(self._by_relay) and any(subnet in self._beside for subnet in subnets)
+            if not address or (is_neighbour and not (self.is_listed(address) or self.is_listed(source))):
+                return {}
+        return {RELAY_CIRCUIT_ID: request.interface_id, RELAY_REMOTE_ID: request.remote_id}
 
 
 def _infrastructure(policy: Policy) -> set[int]:

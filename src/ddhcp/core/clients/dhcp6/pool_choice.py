@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from typing import Final
+import logging
 
+from ....dhcp6 import Ia
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address, ScopeNumber
 from ...definitions.slot_plan import SlotPlan
 from ...ipv6.binding import read_binding
+from ...ipv6.prefix import lease_text
 from ...membership.subnet_exchange import SubnetExchange
+from ...state.client_log import client_fields6
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED, Lease
-from ...state.limits import remember
+from ...state.lease import ASSIGNED, TAKEN, Lease
 from .transaction import Association, Transaction
-
-MAX_IAS_PER_CLIENT: Final = 16  # with an address, and as many with a prefix, for one DUID
-MAX_CLIENTS: Final = 16384  # DUIDs whose IAs are counted; the least recently seen is forgotten
 
 
 class PoolChoice(Component):
@@ -25,7 +23,6 @@ class PoolChoice(Component):
     def __init__(self, state: State, subnet_exchange: SubnetExchange) -> None:
         super().__init__(state)
         self._subnet_exchange = subnet_exchange
-        self._slots_of: OrderedDict[bytes, dict[bytes, Address]] = OrderedDict()  # by DUID, then by identity
 
     @property
     def _slots(self) -> SlotPlan:
@@ -37,41 +34,58 @@ class PoolChoice(Component):
 
     def reserved(self, transaction: Transaction, association: Association) -> Address | None:
         """Return the slot that is reserved for an IA. Of a client's IAs it goes to its holder, else the first."""
-        slot = transaction.client.reserved.get(association.ia.kind)
+        slot = transaction.client.reserved.get(association.group)
         if slot is None:
             return None
         holder = self._leases.at(slot)
-        is_bound = holder is not None and holder.state in ASSIGNED
-        if holder is not None and is_bound and read_binding(holder.identity, b"").duid == transaction.duid:
-            return slot if holder.identity == association.identity else None
-        first = next(each for each in transaction.associations if each.ia.kind == association.ia.kind)
+        if holder is not None and holder.state in ASSIGNED:
+            if read_binding(holder.identity, b"").duid == transaction.duid:
+                return slot if holder.identity == association.identity else None
+            if self._needs_other_pool(transaction, association, holder):
+                return None
+        first = next(each for each in transaction.associations if each.group == association.group)
         return slot if first is association else None
 
+    def _needs_other_pool(self, transaction: Transaction, association: Association, holder: Lease) -> bool:
+        """Return whether another client has the reserved slot, whose own pool has nothing to give meanwhile."""
+        pools = transaction.client.pools[association.group]
+        if not pools or self._slots.pool_at(holder.address) in pools:
+            return False
+        if self._leases.is_reservation_holder(holder, association.chaddr):
+            return False
+        if transaction.request.kind == c.SOLICIT:
+            text = lease_text(*self._slots.leased_at(holder.address))
+            fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
+            self._context.log_client(logging.WARNING, "reservation-unavailable", fields, reason="in-use")
+        return True
+
     def binding(self, transaction: Transaction, association: Association) -> Lease | None:
-        """Return what an IA is offered or holds in the pools of the client's link."""
-        reserved = transaction.client.reserved.get(association.ia.kind)
-        lease = self._leases.at(reserved) if reserved is not None else None
-        if lease is not None and lease.state in ASSIGNED and lease.identity == association.identity:
-            return lease
-        for pool in transaction.client.pools[association.ia.kind]:
+        """Return what an IA is offered or holds in the pools of the client's link; of several, the latest grant."""
+        reserved = transaction.client.reserved.get(association.group)
+        found = self._leases.at(reserved) if reserved is not None else None
+        if found is not None and found.state in ASSIGNED and found.identity == association.identity:
+            return found
+        found = None
+        for pool in transaction.client.pools[association.group]:
             lease = self._leases.in_scope(self._scope(pool), association.identity, association.chaddr)
-            if lease is not None and lease.state in ASSIGNED and self._leases.plan.is_dynamic(lease.address):
-                return lease
-        return None
+            is_bound = lease is not None and lease.state in ASSIGNED and self._leases.plan.is_dynamic(lease.address)
+            if lease is not None and is_bound and (found is None or lease.renewed_at > found.renewed_at):
+                found = lease
+        return found
 
     def for_slot(
         self, transaction: Transaction, association: Association, slot: Address, reserved: Address | None
     ) -> int:
         """Return the pool in which an IA asks for a slot. If that is not the slot's, the request will be refused."""
         pool = self._slots.pool_at(slot)
-        pools = transaction.client.pools[association.ia.kind]
+        pools = transaction.client.pools[association.group]
         return pool if pool in pools or slot == reserved else pools[0] if pools else 0
 
     def for_new(
         self, transaction: Transaction, association: Association, hint: Address, reserved: Address | None
     ) -> int | None:
         """Return the pool from which to offer an IA an address or prefix; None if none serves it."""
-        slots, pools = self._slots, transaction.client.pools[association.ia.kind]
+        slots, pools = self._slots, transaction.client.pools[association.group]
         if reserved is not None:
             return slots.pool_at(reserved)
         if association.ia.kind == c.OPT_IA_PD and self._peers.partners:
@@ -83,13 +97,21 @@ class PoolChoice(Component):
             return of_class[0]
         lease = self.binding(transaction, association)
         known = slots.pool_at(lease.address if lease is not None else hint)
-        if known in pools and (lease is not None or known in ready):
-            return known
-        wanted = next((each.length for each in association.ia.leases if each.length), 0)
+        is_known = known in pools and (lease is not None or known in ready)
+        if association.ia.kind != c.OPT_IA_PD:
+            return known if is_known else (ready or pools)[0]
+        # RFC 8168 3.2: the prefix that the router names, else the length that it hints at, whatever it had before.
+        named = self._leases.at(hint) if hint else None
+        if slots.pool_at(hint) in ready and (named is None or named.state not in TAKEN):
+            return known if is_known and slots.pools[known].length == slots.leased_at(hint)[1] else slots.pool_at(hint)
+        if named is not None and named.identity == association.identity and slots.pool_at(hint) in pools:
+            return slots.pool_at(hint)
+        candidates = [known, *ready] if is_known else ready or pools
+        wanted = _wanted_length(association.ia)
         if not wanted:
-            return (ready or pools)[0]
-        # RFC 8168 3.2: the hinted length, else the closest shorter one, else the closest longer one.
-        return min(ready or pools, key=lambda x: (slots.pools[x].length > wanted, abs(slots.pools[x].length - wanted)))
+            return candidates[0]
+        # That length, else the closest shorter one, else the closest longer one.
+        return min(candidates, key=lambda x: (slots.pools[x].length > wanted, abs(slots.pools[x].length - wanted)))
 
     def _has_room(self, pool: int) -> bool:
         return self._leases.free_in_scope(self._scope(pool)) > 0 or self._scope(pool) not in self._demand.full
@@ -108,20 +130,8 @@ class PoolChoice(Component):
             for peer in self._peers.partners.values()
         )
 
-    def has_too_many(self, transaction: Transaction, association: Association) -> bool:
-        """Return whether the client has its limit of other IAs of this type."""
-        slots = self._slots_of.get(transaction.duid)
-        if slots is None or len(slots) < MAX_IAS_PER_CLIENT:
-            return False
-        for identity, slot in list(slots.items()):
-            lease = self._leases.at(slot)
-            if lease is None or lease.identity != identity or lease.state not in ASSIGNED:
-                del slots[identity]
-        same_type = [identity for identity in slots if identity[:2] == association.identity[:2]]
-        return len(same_type) >= MAX_IAS_PER_CLIENT and association.identity not in slots
 
-    def count(self, transaction: Transaction, association: Association) -> None:
-        """Count what an IA was offered or granted towards its client's limit."""
-        slots = self._slots_of.get(transaction.duid) or {}
-        slots[association.identity] = association.slot
-        remember(self._slots_of, transaction.duid, slots, MAX_CLIENTS)
+def _wanted_length(ia: Ia) -> int:
+    """Return the length hint of an IA_PD, else the length of the first prefix that it names, else 0."""
+    hints = [each.length for each in ia.leases if each.length and not each.address]
+    return hints[0] if hints else next((each.length for each in ia.leases if each.length), 0)

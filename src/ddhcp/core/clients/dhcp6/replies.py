@@ -22,6 +22,8 @@ from .transaction import Association, Transaction
 
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
+_HTTP_CLIENT: Final = b"HTTPClient"
+_HTTP_BOOT_CLASS: Final = c.UEFI_ENTERPRISE.to_bytes(4, "big") + len(_HTTP_CLIENT).to_bytes(2, "big") + _HTTP_CLIENT
 _UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
 _UUID_VERSION_8: Final = 8 << 76 | 2 << 62  # RFC 9562 5.8
 
@@ -58,7 +60,7 @@ class Replies6(Component):
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
             if leases or each.status is not None:
-                ias.append(Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
+                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
         if bound and transaction.commits:
             t1_s = self._retries.t1_s(transaction, t1_s, now)
         for ia in ias:
@@ -71,9 +73,10 @@ class Replies6(Component):
             options[c.OPT_CLIENT_FQDN] = fqdn_reply(self._context.config.fqdn_policy, fqdn, terms.domain, name)
         if not transaction.commits:
             is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
+            is_best = bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative
             if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it
                 options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
-            elif bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative:
+            elif is_best and c.OPT_PREFERENCE not in terms.suppressed:
                 options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
             self._send(transaction, c.ADVERTISE, ias, options)
             return
@@ -118,6 +121,9 @@ class Replies6(Component):
         options = {x: terms.options[x] for x in (*requested, *terms.forced) if x in terms.options}
         if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
             options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
+        is_http_boot = c.OPT_BOOT_URL in options and transaction.request.vendor_class.startswith(_HTTP_CLIENT)
+        if is_http_boot and c.OPT_VENDOR_CLASS not in terms.suppressed:  # or UEFI firmware ignores the URL
+            options[c.OPT_VENDOR_CLASS] = terms.options.get(c.OPT_VENDOR_CLASS, _HTTP_BOOT_CLASS)
         return options
 
     def _send(
@@ -133,6 +139,19 @@ class Replies6(Component):
         self._context.effects.append(
             SendDhcp6(event.link, payload, event.source, reply_port(request, event.port), bool(granted), binding)
         )
+
+
+def _add(ias: list[Ia], ia: Ia) -> None:
+    """Append an IA to a reply, or join it with its part in the other group. One lease is enough for success."""
+    last = ias[-1] if ias else None
+    if last is None or last.kind != ia.kind or last.iaid != ia.iaid:
+        ias.append(ia)
+        return
+    last.leases += ia.leases
+    if any(lease.preferred_s for lease in last.leases):
+        last.status = None
+    elif last.status is None:
+        last.status = ia.status
 
 
 def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:

@@ -23,18 +23,19 @@ class Retries:
     """Remembers since when IAs have got nothing."""
 
     def __init__(self) -> None:
-        self._since: OrderedDict[bytes, float] = OrderedDict()  # by identity
+        self._since: OrderedDict[tuple[bytes, int], float] = OrderedDict()  # by identity and group
 
     def t1_s(self, transaction: Transaction, usual_s: int, now: float) -> int:
         """Return the T1 of a Reply that grants something. The client waits as long as it has waited already."""
         t1_s, longest_s = usual_s, max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
         for each in transaction.associations:
+            key = each.identity, each.group
             if each.slot:
-                self._since.pop(each.identity, None)
+                self._since.pop(key, None)
             elif each.pool:
                 is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
-                since = self._since.get(each.identity, now) if is_renewal else now
-                remember(self._since, each.identity, since, MAX_UNSERVED)
+                since = self._since.get(key, now) if is_renewal else now
+                remember(self._since, key, since, MAX_UNSERVED)
                 shortest_s = WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S
                 t1_s = min(t1_s, longest_s, max(shortest_s, int(now - since)))
         return t1_s

@@ -11,9 +11,12 @@ from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
 from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
-from ...ipv6.binding import client_fields
+from ...ipv6.binding import client_fields, ia_identity
 from ...ipv6.prefix import address_text
+from ...ipv6.slots import slot_of
 from ...policy import Subnet6
+from ...pool import FIRST_SLOT
+from ...records import StoredLease
 from ...state.blocks import UNKNOWN_ADDRESS
 from ...state.client_log import client_fields6
 from ...state.component import Component, State
@@ -21,18 +24,19 @@ from ...state.internal_events import LinksChanged
 from ...state.limits import RateLimiter
 from ...state.timers import Schedule
 from ..admission.load_balancing import LoadBalancer
+from ..admission.rate_limits import INFORM_BURST, INFORMS_PER_S
 from ..server import MAX_QUEUED_S
 from .associations import Associations
 from .client_policy import Client, Policies6
 from .former_prefixes import FormerPrefixes
 from .links import Links6
+from .other_servers import OtherServers
 from .replies import Replies6
+from .sender import Sender
 from .transaction import Transaction
 
 _COUNTERS: Final = {kind: f"dhcp6.recv_{name.lower().replace('-', '_')}" for kind, name in c.MESSAGE_TYPE_NAMES.items()}
 _BINDING: Final = (c.SOLICIT, c.REQUEST, c.RENEW, c.REBIND)
-_EUI_64_MARK: Final = 0xFFFE
-_LOCAL_BIT: Final = 2 << 40
 
 
 class Server6(Component):
@@ -50,6 +54,7 @@ class Server6(Component):
         self.associations = associations
         self._transactions = associations.transactions
         self.former_prefixes = former_prefixes
+        self._other_servers = OtherServers(state)
         self._schedule = Schedule(lambda: True, self._transactions, associations.forwarded_grants, former_prefixes)
         self.refresh()
 
@@ -58,9 +63,14 @@ class Server6(Component):
         self.links.refresh()
         self._policies.refresh()
         limits = self._context.config.policy.limits
-        self._rate = RateLimiter(
-            limits.discover_per_s, limits.discover_burst, limits.total_discover_per_s, limits.total_discover_burst
-        )
+        self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)  # the pipeline has the total
+        self._query_rate = RateLimiter(limits.discover_per_s, limits.discover_burst, INFORMS_PER_S, INFORM_BURST)
+
+    def restore(self, rows: list[StoredLease], now: float) -> None:
+        """Learn from the stored leases what this node served, and to whom."""
+        self.links.note_allocated([row.address for row in rows if not row.allocator])
+        self.associations.holders.restore([row for row in rows if row.address >= FIRST_SLOT])
+        self.former_prefixes.review(now)
 
     def default_options(self, link: ClientLink6, subnet: Subnet6) -> dict[int, bytes]:
         """Return the options of a client without classes and reservation."""
@@ -92,11 +102,46 @@ class Server6(Component):
         elif event.waited_s > (STALE_AFTER_S if request.kind in (c.RELEASE, c.DECLINE) else MAX_QUEUED_S):
             self._drop(event, "stale")
         else:
-            subnets, mac = self.links.select(request, event.link, event.source), _mac_of(request, event)
-            client = (
-                self._policies.resolve(request, link, subnets, mac) if subnets else Client(link, (), None, "no-subnet")
-            )
-            self._admit(Transaction(request, event, client, mac, self._policies.version, now), now)
+            self._admit(self._transaction(request, event, link, now), now)
+
+    def _transaction(self, request: Message, event: Dhcp6Received, link: ClientLink6, now: float) -> Transaction:
+        """Place and classify the client of a message."""
+        sender, subnets = Sender(request, event), self.links.select(request, event.link, event.source)
+        port = self.links.trusted_port(request, subnets, event.source)
+        if self.links.is_elsewhere(request, event):
+            client = Client(link, (), None, "relay-elsewhere")
+        elif subnets or self._gets_options_alone(request, event):
+            client = self._policies.resolve(request, link, subnets, sender.mac, port)
+        else:
+            client = Client(link, (), None, "no-subnet")
+        transaction = Transaction(request, event, client, sender, self._policies.version, now)
+        is_routed = request.link_address != 0
+        transaction.location = client_fields(
+            sender.mac, event.source if is_routed else sender.address, is_routed, port.get(c4.RELAY_CIRCUIT_ID, b""),
+            port.get(c4.RELAY_REMOTE_ID, b""),
+            self._context.config.policy.subnets6[client.subnets[0]].network.first if client.subnets else 0,
+        )  # fmt: skip
+        return transaction
+
+    def _gets_options_alone(self, request: Message, event: Dhcp6Received) -> bool:
+        """Return whether a message from a link without a subnet is answered."""
+        if request.kind != c.INFORMATION_REQUEST or not self._context.config.policy.serves_options6:
+            return False
+        address = request.link_address
+        return not address or self.links.is_listed(address) or self.links.is_listed(event.source)
+
+    def is_known(self, event: Dhcp6Received) -> bool:
+        """Return whether an unparsed datagram names a lease of its client."""
+        try:
+            request = parse_request(event.data)
+        except DecodeError:
+            return False
+        for ia in request.ias:
+            for each in ia.leases[:2]:
+                lease = self._leases.at(slot_of(each.address, each.length))
+                if lease is not None and lease.identity == ia_identity(ia.kind, ia.iaid, request.client_id):
+                    return True
+        return False
 
     def _drop(self, event: Dhcp6Received, reason: str) -> None:
         self._context.count(f"dhcp6.drop.{reason}")
@@ -112,30 +157,27 @@ class Server6(Component):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
                 self.associations.on_other_server_chosen(transaction, now)
+                self._other_servers.on_chosen(transaction, now)
             return
         if request.kind == c.RENEW and self._is_for_all_partners(request):
             request.kind = c.REBIND  # whose rules make it safe for several servers to answer
-        port = self._policies.trusted_port(request)
-        is_routed = request.link_address != 0
-        next_hop = request.relays[-1].peer_address if request.relays and not is_routed else transaction.event.source
-        transaction.location = client_fields(
-            transaction.mac, next_hop, is_routed, port.get(c4.RELAY_CIRCUIT_ID, b""), port.get(c4.RELAY_REMOTE_ID, b""),
-            self._context.config.policy.subnets6[client.subnets[0]].network.first if client.subnets else 0,
-        )  # fmt: skip
-        self.associations.note(transaction)
+        self.associations.note(transaction, now)
         reason = "denied" if transaction.mac in self._context.config.policy.denied else client.denied
         if reason:
             self._ignore(transaction, reason, now)
             return
-        if is_routed and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
+        if request.link_address and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
             self._context.internal_events.append(LinksChanged())
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
             transaction.is_preferred = not self._peers.partners
         if request.kind in _BINDING and request.ias:
-            self._on_binding(self._transactions.joined(transaction), now)
+            if request.kind == c.SOLICIT and not self._solicit_rate.allows(transaction.sender.device, now):
+                self._ignore(transaction, "discover-rate", now)
+            else:
+                self._on_binding(self._transactions.joined(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
             self._on_give_back(transaction, now)
-        elif not self._rate.allows(transaction.duid or next_hop.to_bytes(16, "big"), now):
+        elif not self._admits_query(transaction, now):
             self._ignore(transaction, "inform-rate", now)
         elif request.kind == c.CONFIRM:
             self._on_confirm(transaction, now)
@@ -148,6 +190,12 @@ class Server6(Component):
     def _is_for_all_partners(self, request: Message) -> bool:
         """Return whether partners may answer a message too: it names no server, or the one that all of them replace."""
         return bool(self._peers.partners) and request.server_id != self._replies.server_id
+
+    def _admits_query(self, transaction: Transaction, now: float) -> bool:
+        """Apply the rate limit of DHCPINFORM to a message that binds nothing."""
+        device = transaction.sender.device
+        is_known = self.associations.holders.has_lease(device) or self.is_known(transaction.event)
+        return self._query_rate.allows(device, now, is_priority=is_known)
 
     def _ignore(self, transaction: Transaction, reason: str, now: float) -> None:
         request = transaction.request
@@ -182,7 +230,7 @@ class Server6(Component):
             is_agreed = not self._peers.has_differing_partner
             transaction.commits = is_rapid and transaction.is_preferred and is_agreed
         for each in list(transaction.associations):
-            if not each.is_done:
+            if transaction.associations and not each.is_done:
                 self.associations.begin(transaction, each, now)
         self._transactions.watch(transaction, now)
 
@@ -195,19 +243,13 @@ class Server6(Component):
         self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
-        kind, ias = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE, []
+        kind = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE
+        statuses: dict[tuple[int, int], int] = {}  # by IA, which may be in two groups
         for each in transaction.associations:
             if kind == c4.DECLINE and each.ia.kind != c.OPT_IA_NA:
                 continue  # only addresses are declined (RFC 8415 18.2.8)
             ended = [x for x in each.ia.leases if self.associations.give_back(transaction, each, x, kind, now)]
-            ias.append(Ia(each.ia.kind, each.ia.iaid, status=c.STATUS_SUCCESS if ended else c.STATUS_NO_BINDING))
+            key = each.ia.kind, each.ia.iaid
+            statuses[key] = c.STATUS_SUCCESS if ended else statuses.get(key, c.STATUS_NO_BINDING)
+        ias = [Ia(key[0], key[1], status=status) for key, status in statuses.items()]
         self._replies.status(transaction, c.STATUS_SUCCESS, ias)
-
-
-def _mac_of(request: Message, event: Dhcp6Received) -> bytes:
-    """Return a client's MAC: from its relay or its frame, else from an EUI-64 link-local address (RFC 4291)."""
-    mac = request.relay_mac if request.relays else event.mac
-    address = request.relays[-1].peer_address if request.relays else event.source
-    if mac or (address >> 24) & 0xFFFF != _EUI_64_MARK:
-        return mac
-    return ((((address >> 40) & 0xFFFFFF) << 24 | address & 0xFFFFFF) ^ _LOCAL_BIT).to_bytes(6, "big")

@@ -5,27 +5,31 @@ from __future__ import annotations
 import math
 
 from ....dhcp6 import Ia, IaLease, Message
+from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
 from ...ipv6.binding import ia_chaddr, ia_identity
-from .client_policy import Client
+from .client_policy import GLOBAL, LOCAL, Client, group_of
+from .sender import Sender
 
 
 class Association:
     """One IA of a message, and its outcome so far.
 
+    ``group``: what it asks for. Where a link has unique local and global addresses, an IA_NA is one of each group.
     ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
     ``withdrawn``: what the client must stop using. ``status``: why it gets nothing.
     ``is_waiting``: it is queued for an address of ``pool``. ``attempts``: how often one was allocated for it.
     """
 
     __slots__ = (
-        "attempts", "chaddr", "decided_at", "ia", "identity", "is_done", "is_granted", "is_waiting", "lease_s", "pool",
-        "slot", "status", "withdrawn",
+        "attempts", "chaddr", "decided_at", "group", "ia", "identity", "is_done", "is_granted", "is_waiting", "lease_s",
+        "pool", "slot", "status", "withdrawn",
     )  # fmt: skip
 
-    def __init__(self, ia: Ia, duid: bytes) -> None:
+    def __init__(self, ia: Ia, duid: bytes, group: int) -> None:
         self.ia = ia
+        self.group = group
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
         self.chaddr = ia_chaddr(self.identity)
         self.slot = NO_ADDRESS
@@ -39,31 +43,51 @@ class Association:
 class Transaction:
     """An admitted message with the datagram that brought it. One reply answers all its ``associations``.
 
-    ``mac``: the client's, b"" if unknown. ``location``: where the client is, as the lease record keeps it.
+    ``sender``: the client's machine. ``location``: where the client is, as the lease record keeps it.
     ``version``: that of the policies when it was admitted. ``is_preferred``: no partner outranks this node for the
-    client. ``commits``: its addresses are bound, not only offered.
+    client. ``commits``: its addresses are bound, not only offered. ``size``: the bytes that it holds while it is open.
     """
 
     __slots__ = (
         "associations", "began_at", "client", "commits", "duid", "event", "is_preferred", "location", "mac", "request",
-        "version",
+        "sender", "size", "version",
     )  # fmt: skip
 
     def __init__(
-        self, request: Message, event: Dhcp6Received, client: Client, mac: bytes, version: int, now: float
+        self, request: Message, event: Dhcp6Received, client: Client, sender: Sender, version: int, now: float
     ) -> None:
         self.request = request
         self.event = event
         self.client = client
-        self.mac = mac
+        self.sender = sender
+        self.mac = sender.mac
+        self.size = 0
         self.version = version
         self.began_at = now
         self.duid = request.client_id
         self.location = b""
         self.is_preferred = self.commits = True
-        self.associations = [Association(ia, self.duid) for ia in request.ias]
+        self.associations = [each for ia in request.ias for each in _associations(ia, self.duid, client)]
+
+    def discard_message(self) -> None:
+        """Keep only what names the client. The queue for free addresses may refer to this for another half minute."""
+        event, self.size = self.event, 0
+        self.request = Message(self.request.kind, self.request.xid)
+        self.event = Dhcp6Received(event.link, b"", event.source, event.port, event.is_multicast)
 
     @property
     def key(self) -> bytes:
         """What a retransmission has in common with this message."""
         return (self.request.kind << 24 | self.request.xid).to_bytes(4, "big") + self.duid
+
+
+def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
+    """Divide an IA among the groups that serve it."""
+    if ia.kind != c.OPT_IA_NA:
+        return [Association(ia, duid, ia.kind)]
+    if not (client.is_served(GLOBAL) and client.is_served(LOCAL)):
+        return [Association(ia, duid, LOCAL if client.is_served(LOCAL) else GLOBAL)]
+    return [
+        Association(Ia(ia.kind, ia.iaid, 0, 0, [x for x in ia.leases if group_of(x.address) == group]), duid, group)
+        for group in (GLOBAL, LOCAL)
+    ]

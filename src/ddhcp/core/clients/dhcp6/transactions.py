@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
@@ -17,7 +18,9 @@ from .transaction import Association, Transaction
 
 REVIEW_S: Final = 0.4  # outlasts a loan from a peer, and ends before a client chooses among the Advertise messages
 PATIENCE_S: Final = 2.5  # how long a decided IA waits for the others; outlasts the claim of a block
-MAX_OPEN: Final = 16384  # beyond that, a message is answered only once all its IAs have an outcome
+# Of all open messages together; beyond that the oldest is dropped, and its client retransmits. Decoded, a message takes
+# up to 30 times its size.
+MAX_OPEN_BYTES: Final = 1 << 20
 
 
 def unavailable(association: Association) -> int:
@@ -33,7 +36,8 @@ class Transactions(Component):
         self._policies = policies
         self._replies = replies
         self.on_reply: Callable[[Transaction, float], None] = lambda transaction, now: None
-        self._open: dict[bytes, Transaction] = {}
+        self._open: OrderedDict[bytes, Transaction] = OrderedDict()  # the oldest first
+        self._open_bytes = 0
         self._reviews: Timers[bytes] = Timers()
 
     def is_current(self, transaction: Transaction) -> bool:
@@ -50,9 +54,17 @@ class Transactions(Component):
 
     def watch(self, transaction: Transaction, now: float) -> None:
         """Review a message from time to time until it is answered."""
-        if transaction.associations and (len(self._open) < MAX_OPEN or transaction.key in self._open):
-            self._open[transaction.key] = transaction
-            self._reviews.set(transaction.key, min(now + REVIEW_S, self._reviews.at(transaction.key)))
+        if not transaction.associations:
+            return
+        key, size = transaction.key, len(transaction.event.data)
+        if (earlier := self._open.get(key)) is not None and earlier is not transaction:
+            self._close(earlier)
+        self._open[key] = transaction
+        self._open_bytes, transaction.size = self._open_bytes + size - transaction.size, size
+        self._reviews.set(key, min(now + REVIEW_S, self._reviews.at(key)))
+        while self._open_bytes > MAX_OPEN_BYTES:
+            self._context.count("dhcp6.drop.too-many-waiting")
+            self._close(next(iter(self._open.values())))
 
     def finish(self, transaction: Transaction, association: Association, now: float) -> None:
         """Note that an IA has its outcome, and reply if it was the last."""
@@ -76,9 +88,11 @@ class Transactions(Component):
 
     def _close(self, transaction: Transaction) -> None:
         transaction.associations = []
-        if self._open and self._open.get(transaction.key) is transaction:
+        if transaction.size:
             del self._open[transaction.key]
             self._reviews.cancel(transaction.key)
+            self._open_bytes -= transaction.size
+            transaction.discard_message()
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next review an open message, infinity if never."""

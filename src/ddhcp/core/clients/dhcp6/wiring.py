@@ -18,6 +18,7 @@ from .associations import Associations
 from .client_policy import Policies6
 from .former_prefixes import FormerPrefixes
 from .forwarded_grants import ForwardedGrants
+from .holders import Holders
 from .links import Links6
 from .pool_choice import PoolChoice
 from .replies import Replies6
@@ -36,6 +37,7 @@ def make_server(
     associations = Associations(
         state, authority, termination, admission, discovers, requests, ack_nak, release_decline, policies,
         PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
+        Holders(state),
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
     return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes)

@@ -37,6 +37,7 @@ _OUTCOMES: Final = OUTCOMES | {
 _REASONS: Final = {
     "no-free-address": "this node had no free address or prefix",
     "no-subnet": "no IPv6 subnet matches the client's interface or relay, or the relay is not listed",
+    "relay-elsewhere": "its relay's message came by an interface that does not lead to that relay",
     "wrong-network": "it is outside the ranges and prefix pools of the client's subnet",
     "too-many-identities": "the client has reached the limit on addresses or prefixes",
     "discover-rate": "the Solicit rate limit was exceeded",

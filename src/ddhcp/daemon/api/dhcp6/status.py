@@ -41,7 +41,7 @@ def ipv6_status(
 
 
 def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Problem]:
-    """Report the relays and interfaces whose clients have recently matched no IPv6 subnet."""
+    """Report the relays and interfaces whose clients have recently been ignored."""
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
     places = {(each.get("relay"), str(each["link"])): None for each in ignored if each["reason"] == "no-subnet"}
     for relay, link in [place for place in places if place[0]][-MAX_NAMED:]:
@@ -49,6 +49,13 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Pr
             "relay-dropped", WARNING,
             f"DHCPv6 messages from relay {relay} on {link} are dropped: no subnet contains that address, or `relays` "
             f'lists only others. Add a [[subnet]] for its clients, or relays = ["{relay}"] to theirs.',
+        )  # fmt: skip
+    astray = {(each["relay"], each["link"]): None for each in ignored if each["reason"] == "relay-elsewhere"}
+    for address, name in list(astray)[-MAX_NAMED:]:
+        yield Problem(
+            "relay-dropped", WARNING,
+            f"DHCPv6 messages from relay {address} on {name} are dropped: the route to it uses another interface. If "
+            f'it is your relay, correct the route or set dhcp.relay-interfaces = ["{name}"].',
         )  # fmt: skip
     links = [link for relay, link in places if not relay]
     views = node.subnets.ipv6.views(now) if links else []

@@ -7,14 +7,17 @@ import logging
 import math
 import socket
 import struct
+import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
+from ....dhcp6 import is_link_local
 from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
 from ..client_link import BATCH
 from ..interfaces import Interface
-from .raw_sender import RawSender
+from .raw_sender import HOP_LIMIT, RawSender, checksum
 from .taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 
 SOLICITATIONS: Final = 3  # RFC 4861 10, as the interval
@@ -26,6 +29,9 @@ _ADVICE: Final = "hosts will not ask for DHCPv6; set the M flag on the router (r
 _ADVERTISEMENT: Final = 134
 _SOLICITATION: Final = bytes((133, 0, 0, 0, 0, 0, 0, 0))
 _FLAGS_AT: Final = 5
+_OPTIONS_AT: Final = 16
+_MAX_PACKET: Final = 9216
+_HEADER: Final = struct.Struct("!4xHxB16s16s")  # of IPv6: payload length, hop limit, addresses
 _MANAGED_OR_OTHER: Final = 0xC0
 _ALL_ROUTERS: Final = b"\xff\x02" + bytes(13) + b"\x02"
 _ICMP6_FILTER: Final = 1  # RFC 3542 3.2; in Linux a set bit blocks its type
@@ -64,11 +70,12 @@ class AdvertisementWatch:
         self._icmp = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
         try:
             self._icmp.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _BLOCKED)
+            self._icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, 1)
             self._icmp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
         except OSError:
             self._icmp.close()
             raise
-        watch(self._icmp.fileno(), lambda now: self._read(self._icmp, 0, now))
+        watch(self._icmp.fileno(), lambda now: self._read(partial(_from_socket, self._icmp), now))
 
     def run(self, now: float) -> None:
         """Send the next solicitation, or give up."""
@@ -95,8 +102,8 @@ class AdvertisementWatch:
 
     def _open_tap(self) -> None:
         if self._tap is None:
-            self._tap = tap = open_tap(self._interface.name, _ADVERTISEMENTS, PAYLOAD_AT + 8, sees_outgoing=True)
-            self._watch(tap.fileno(), lambda now: self._read(tap, PAYLOAD_AT, now))
+            self._tap = tap = open_tap(self._interface.name, _ADVERTISEMENTS, _MAX_PACKET, sees_outgoing=True)
+            self._watch(tap.fileno(), lambda now: self._read(lambda: advertisement_in(tap.recv(_MAX_PACKET)), now))
 
     def _close_tap(self) -> None:
         if self._tap is not None:
@@ -104,16 +111,16 @@ class AdvertisementWatch:
             self._tap.close()
             self._tap = None
 
-    def _read(self, sock: socket.socket, start: int, now: float) -> None:
+    def _read(self, receive: Callable[[], bytes], now: float) -> None:
         for _ in range(BATCH):
             try:
-                message = sock.recv(start + 8)[start:]
+                message = receive()
             except OSError:
                 return
-            if len(message) > _FLAGS_AT and message[0] == _ADVERTISEMENT:
-                if message[_FLAGS_AT] & _MANAGED_OR_OTHER:
-                    self._on_advertised(now)
-                    return
+            if message and message[_FLAGS_AT] & _MANAGED_OR_OTHER:
+                self._on_advertised(now)
+                return
+            if message:
                 self._has_heard_any = True
                 self.fault = self.fault and NO_FLAGS
 
@@ -129,3 +136,31 @@ class AdvertisementWatch:
         self._close_tap()
         self._unwatch(self._icmp.fileno())
         self._icmp.close()
+
+
+def _from_socket(icmp: socket.socket) -> bytes:
+    """Receive an advertisement, whose checksum the kernel has verified; b"" if it is invalid. Raises OSError."""
+    message, control, _, sender = icmp.recvmsg(_MAX_PACKET, socket.CMSG_SPACE(4))
+    source = socket.inet_pton(socket.AF_INET6, sender[0].partition("%")[0])
+    hop_limit = int.from_bytes(control[0][2], sys.byteorder) if control else 0
+    return message if _is_valid(message, source, hop_limit) else b""
+
+
+def advertisement_in(packet: bytes) -> bytes:
+    """Return the advertisement in an ICMPv6 packet; b"" if it is invalid."""
+    if len(packet) < PAYLOAD_AT:
+        return b""
+    size, hop_limit, source, destination = _HEADER.unpack_from(packet)
+    message = packet[PAYLOAD_AT : PAYLOAD_AT + size]
+    is_intact = len(message) == size and checksum(source, destination, socket.IPPROTO_ICMPV6, message) == 0xFFFF
+    return message if is_intact and _is_valid(message, source, hop_limit) else b""
+
+
+def _is_valid(message: bytes, source: bytes, hop_limit: int) -> bool:
+    """Return whether hosts accept an advertisement (RFC 4861 6.1.2)."""
+    if hop_limit != HOP_LIMIT or not is_link_local(int.from_bytes(source, "big")):
+        return False
+    at = _OPTIONS_AT
+    while at + 1 < len(message) and message[at + 1]:
+        at += 8 * message[at + 1]
+    return at == len(message) and message[:2] == bytes((_ADVERTISEMENT, 0))

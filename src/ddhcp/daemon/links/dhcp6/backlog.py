@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from ....core.events import Dhcp6Received
 from ....dhcp6.constants import INFORMATION_REQUEST, REBIND, RENEW, SOLICIT
@@ -14,9 +14,13 @@ _Queue = deque[tuple[Dhcp6Received, float]]  # with the time of receipt
 
 
 class Backlog:
-    """The priority queues of one client interface. ``dropped`` counts overflows."""
+    """The priority queues of one client interface. ``dropped`` counts overflows.
 
-    def __init__(self) -> None:
+    ``is_known``: whether a message names what its client holds or was offered. Any host can send a Renew.
+    """
+
+    def __init__(self, is_known: Callable[[Dhcp6Received], bool]) -> None:
+        self._is_known = is_known
         self._renewing: _Queue = deque()
         self._requesting: _Queue = deque()
         self._new: _Queue = deque()
@@ -36,7 +40,7 @@ class Backlog:
             taken = shares[key] = shares.get(key, 0) + 1
             if taken > SHARE:
                 queue = self._others
-            elif kind in (SOLICIT, INFORMATION_REQUEST):
+            elif kind in (SOLICIT, INFORMATION_REQUEST) or not self._is_known(event):
                 queue = self._new
             else:
                 queue = self._renewing if kind in (RENEW, REBIND) else self._requesting

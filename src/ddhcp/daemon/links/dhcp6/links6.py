@@ -15,7 +15,9 @@ from ....console.errors import StartError
 from ....core import events as e
 from ....core.effects import SendDhcp6
 from ....core.policy import Policy
-from ....dhcp6.constants import SERVER_PORT
+from ....dhcp6 import is_link_local
+from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
+from ....dhcp6.summary import link_addresses
 from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
 from ..dhcp6_status import Dhcp6Status
@@ -24,18 +26,23 @@ from ..intake import Intake
 from ..interfaces import Interface, get_interface
 from ..ipv6 import diagnose_link_local
 from ..link_states import UP, LinkStates, interface_fault
+from ..routes import ReversePathCheck
 from .advertisements import AdvertisementWatch
 from .backlog import Backlog
 from .frame_sources import FrameSources
 from .raw_sender import RawSender
 from .server_socket import ServerSocket, describe_error
-from .subnets import is_link_local, subnets_on
+from .subnets import subnets_on
 
+_RELAYED: Final = bytes((RELAY_FORWARD,))
 _UDP_HEADER: Final = struct.Struct("!HHHxx")
 
 
 class Links6:
-    """Serves DHCPv6 on the client interfaces, under the ``policy`` in force. ``feed`` receives all link events."""
+    """Serves DHCPv6 on the client interfaces, under the ``policy`` in force. ``feed`` receives all link events.
+
+    ``is_known`` recognises the holders of leases, who have priority under overload.
+    """
 
     def __init__(
         self,
@@ -44,7 +51,10 @@ class Links6:
         feed: Callable[[e.Event, float], None],
         counters: MutableMapping[str, int],
         policy: Callable[[], Policy],
+        is_known: Callable[[e.Dhcp6Received], bool] = lambda event: False,
     ) -> None:
+        self._is_known = is_known
+        self._routes = ReversePathCheck()
         self._selector = selector
         self._log = log
         self._feed = feed
@@ -138,7 +148,16 @@ class Links6:
     def _on_readable(self, intake: Intake[e.Dhcp6Received], now: float) -> None:
         feed = self._feed
         for event in intake.take(now):
+            if event.data[:1] == _RELAYED:
+                event.astray = self._astray(event, now)
             feed(event, now)
+
+    def _astray(self, event: e.Dhcp6Received, now: float) -> tuple[int, ...]:
+        """Return the addresses of a relayed message to which the routes lead by other interfaces alone."""
+        interface = self._sockets[event.link].interface
+        indices = [index for index in (interface.index, interface.parent) if index]
+        routable = [x for x in (event.source, *link_addresses(event.data)) if x >> 32 and not is_link_local(x)]
+        return tuple([x for x in routable if all(self._routes.leads_elsewhere(x, index, now) for index in indices)])
 
     # --- interfaces -----------------------------------------------------------------------------
 
@@ -204,7 +223,7 @@ class Links6:
         port = self._sockets[interface.name] = ServerSocket(interface)
         if port.shares_port:
             self._log.write(logging.WARNING, "dhcp6-port-shared", {"interface": interface.name})
-        intake = self._intakes[interface.name] = Intake(port, Backlog(), self._counters)
+        intake = self._intakes[interface.name] = Intake(port, Backlog(self._is_known), self._counters)
         self._watch(port.udp.fileno(), partial(self._on_readable, intake))
         if port.frames is not None:  # or the frames that a firewall keeps from the port would fill its buffer
             self._watch(port.frames.socket.fileno(), partial(_learn, port.frames))

@@ -22,11 +22,12 @@ from ....core.policy import Policy
 from ....core.pool import FIRST_SLOT
 from ....core.records import StoredLease
 from ....core.state.timers import Timers
+from ....dhcp6 import is_link_local
 from ....primitives.identifiers import Address
 from ...logs.event_log import EventLog
 from ..interfaces import Interface
 from .route_table import Destination, Hop, RouteTable
-from .subnets import is_link_local, subnets_on
+from .subnets import subnets_on
 
 AT_ONCE: Final = 128  # prefixes looked at between two batches of client messages
 # A comparison restores the routes that another program has removed. With many routes it is rarer, to bound its cost.

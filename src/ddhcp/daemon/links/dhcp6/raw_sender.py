@@ -8,17 +8,21 @@ from typing import Final
 
 _IPV6_HEADER: Final = struct.Struct("!IHBB16s16s")  # version, payload length, next header, hop limit, addresses
 _VERSION: Final = 6 << 28
-_HOP_LIMIT: Final = 255  # what neighbour discovery requires
+HOP_LIMIT: Final = 255  # what neighbour discovery requires
 _CHECKSUM_AT: Final[dict[int, int]] = {socket.IPPROTO_UDP: 6, socket.IPPROTO_ICMPV6: 2}
 
 
-def ipv6_packet(source: bytes, destination: bytes, protocol: int, body: bytes) -> bytes:
-    """Return a packet with a UDP or ICMPv6 ``body``, whose checksum is filled in (RFC 8200 8.1)."""
+def checksum(source: bytes, destination: bytes, protocol: int, body: bytes) -> int:
+    """Return the checksum of a UDP or ICMPv6 ``body`` (RFC 8200 8.1); 0xFFFF if it holds the right one already."""
     words = int.from_bytes(source + destination + body + bytes(len(body) % 2), "big") + len(body) + protocol
-    checksum = 0xFFFF - words % 0xFFFF  # the one's complement sum is the remainder, and UDP must not send 0
+    return 0xFFFF - words % 0xFFFF  # the one's complement sum is the remainder, and UDP must not send 0
+
+
+def ipv6_packet(source: bytes, destination: bytes, protocol: int, body: bytes) -> bytes:
+    """Return a packet with a UDP or ICMPv6 ``body``, whose checksum is filled in."""
     at = _CHECKSUM_AT[protocol]
-    header = _IPV6_HEADER.pack(_VERSION, len(body), protocol, _HOP_LIMIT, source, destination)
-    return header + body[:at] + checksum.to_bytes(2, "big") + body[at + 2 :]
+    header = _IPV6_HEADER.pack(_VERSION, len(body), protocol, HOP_LIMIT, source, destination)
+    return header + body[:at] + checksum(source, destination, protocol, body).to_bytes(2, "big") + body[at + 2 :]
 
 
 class RawSender:

@@ -1,14 +1,9 @@
-"""Tell which IPv6 subnets and addresses are on an interface's own link."""
+"""Tell which IPv6 subnets are on an interface's own link."""
 
 from __future__ import annotations
 
 from ....core.policy import Policy
 from ..interfaces import Interface
-
-
-def is_link_local(address: int) -> bool:
-    """Return whether an address is in fe80::/10."""
-    return address >> 118 == 0xFE80 >> 6
 
 
 def subnets_on(policy: Policy, interface: Interface) -> set[int]:

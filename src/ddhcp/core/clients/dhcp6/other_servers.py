@@ -1,0 +1,43 @@
+"""Report DHCPv6 servers that are not part of the swarm. Clients name them in the Requests that all servers hear."""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from ....dhcp6 import IaLease
+from ...formatting import mac_text
+from ...ipv6.prefix import lease_text
+from ...ipv6.slots import slot_of
+from ...state.component import Component, State
+from ...state.limits import RateLimiter
+from .transaction import Transaction
+
+REPORT_EVERY_S: Final = 3600.0  # for one server
+REPORTS_AT_ONCE: Final = 8  # for all together, since any host can invent servers; then one a minute
+
+
+class OtherServers(Component):
+    """Tells a peer from a foreign server by what it has advertised."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._reports = RateLimiter(1 / REPORT_EVERY_S, 1, 1 / 60, REPORTS_AT_ONCE)
+
+    def on_chosen(self, transaction: Transaction, now: float) -> None:
+        """Look at a Request that names another server."""
+        request = transaction.request
+        named = [each for ia in request.ias for each in ia.leases if each.address and each.length]
+        if named and not any(map(self._may_be_from_peer, named)) and self._reports.allows(request.server_id, now):
+            self._context.log(
+                logging.WARNING, "dhcp6-foreign-server", server=request.server_id.hex(":"),
+                address=lease_text(named[0].address, named[0].length), mac=mac_text(transaction.mac) or "-",
+                link=transaction.event.link,
+            )  # fmt: skip
+
+    def _may_be_from_peer(self, lease: IaLease) -> bool:
+        slot, pool = slot_of(lease.address, lease.length), self._context.pool
+        if self._leases.plan.scope_at(slot) is None:
+            return any(peer.serves(slot) for peer in self._peers.partners.values())
+        is_claimed = self._table.get(pool.index_of(slot)) is not None or self._leases.has_block(pool.index_of(slot))
+        return bool(self._peers) and (is_claimed or self._leases.plan.reservation(slot) is not None)
