@@ -51,6 +51,7 @@ nav:
       - how-to/shared-configuration.md
       - how-to/reservations.md
       - how-to/network-boot.md
+      - how-to/automation.md
       - names.md
       - metrics.md
       - how-to/troubleshooting.md

@@ -11,6 +11,8 @@ ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the packag
 ENGINE = "tests/packaging/test_container.py runs the compose file with Podman"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
 JOINS = "it needs a second host; tests/netns/test_setup.py joins one"
+ANSIBLE = "tests/netns/test_automation.py takes it from the page and runs it against a pair"
+CLUSTER = "it needs a cluster; tests/netns/test_automation.py gives the manifest to an API server"
 TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
@@ -52,6 +54,11 @@ NOT_RUN = {
     "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
     "python -m bench.authentication": "tests/bench/test_authentication_bench.py",
     "python -m bench.simulator": "it simulates for minutes; tests/sim run what it measures",
+    "ansible-playbook --check reservations.yaml": ANSIBLE,
+    "ansible-playbook reservations.yaml": ANSIBLE,
+    "kubectl apply -f packaging/container/daemonset.yaml": CLUSTER,
+    "kubectl create secret generic ddhcp-key --namespace ddhcp --from-file swarm.key": CLUSTER,
+    "kubectl label node attic cellar ddhcp=server": CLUSTER,
     "apt install make python3-venv iproute2 isc-dhcp-client": "a prerequisite of the tests",
     "apt install etcd-server python3-etcd3gw": "tests/netns/test_etcd_setup.py does the same with three members",
     "systemctl restart etcd": "tests/docs/setup/how-to/sites.sh starts one member",
