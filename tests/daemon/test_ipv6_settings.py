@@ -262,3 +262,31 @@ def test_dhcpv6_options_are_served_without_a_subnet_but_those_of_both_families_a
 
 def test_a_subnet_takes_interface_ids() -> None:
     assert policy_of(SUBNET + 'interface-id = "text:vlan3"').subnets6[0].interface_ids == (b"vlan3",)
+
+
+FOLLOWING = '[[subnet]]\nnetwork = "::/64"\n'
+
+
+def test_a_subnet_may_follow_its_interface_with_suffixes() -> None:
+    text = FOLLOWING + 'interface = "lan0"\nranges = "::100-::1ff"\n' + POOLS + SUBNET + HOST + 'address = "::9"'
+    policy = policy_of(text)
+    assert [len(policy.followed6), len(policy.subnets6), policy.reservations[0].address6] == [1, 1, 9]
+    assert (policy.follower("lan0"), policy.follower("lan1")) == (policy.followed6[0], None)
+    assert policy_of(effective(settings_of(text))) == policy
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        (SUBNET + HOST + 'address = "::9"', 'add a [[subnet]] with network = "::/64"'),
+        (FOLLOWING + HOST + 'address = "2001:db8:1::9"', "is in no subnet"),
+        (FOLLOWING + HOST + 'address = "::ffff:10.0.0.1"', "reserved by the IETF"),
+        (FOLLOWING + FOLLOWING, "give each its own interface"),
+        (FOLLOWING + POOLS, "add the subnet's interface"),
+        (FOLLOWING + 'relays = "2001:db8::1"', "write out the prefix"),
+        (FOLLOWING.replace("64", "56"), "write ::/64"),
+    ],
+)
+def test_what_cannot_follow_a_prefix_is_refused(text: str, advice: str) -> None:
+    with pytest.raises(SettingsError, match=re.escape(advice)):
+        policy_of(text)

@@ -32,9 +32,10 @@ from ddhcp.daemon.names.leases import DUID_PREFIX, LocalLeases, NamedLease
 from ddhcp.daemon.names.messages import Presence, ServerName
 from ddhcp.daemon.names.poller import PeerPoller
 from ddhcp.daemon.names.table import Name, NameTable
+from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.swarm import MAX_MEMO_BYTES
-from support.dhcp6 import SUBNET, Client6, Lan6, address, prefix
+from support.dhcp6 import SUBNET, Client6, FollowingLan, Lan6, address, prefix
 
 MAC, OTHER_MAC, UNKNOWN = b"\2\0\0\0\0\1", b"\2\0\0\0\0\2", b"\1\0\0\0\0\3"
 FOUR, NEW_FOUR, SIX, NEW_SIX = 0x0A000009, 0x0A00000A, address("2001:db8:1::9"), address("2001:db8:1::a")
@@ -88,6 +89,29 @@ def test_reservations_give_names_and_subnets_give_domains() -> None:
     lan = Lan6(1, policy=Policy(subnets6=(subnet,), reservations=hosts))
     (held,) = called(lan, "other").boot()
     assert Names(lan, 0).published() == {held: "desk.hall.lan", "2001:db8:1::9": "printer.hall.lan"}
+
+
+def test_names_follow_the_prefix_and_have_a_local_and_a_global_address() -> None:
+    lan, forever = (
+        FollowingLan(2, reservations=(Reservation(duids=(b"off",), address6=9, hostname=b"nas"),)),
+        (9e9, 9e9),
+    )
+    lan.set_prefixes({"2001:db8:1::": forever, "fd00:1::": forever})
+    client, names = called(lan, "laptop", kinds=(c.OPT_IA_NA,)), Names(lan, 1)
+    old, local = client.boot()
+    lasting = {local: "laptop.lan", "fd00:1::9": "nas.lan"}
+    assert names.published() == lasting | {old: "laptop.lan", "2001:db8:1::9": "nas.lan"}
+    lan.set_prefixes({"2001:db8:1::": (0, 7200), "2001:db8:2::": forever, "fd00:1::": forever})
+    assert names.published() == lasting | {"2001:db8:2::9": "nas.lan"}
+    new = client.renew()[0]
+    assert names.published() == lasting | {new: "laptop.lan", "2001:db8:2::9": "nas.lan"}
+
+
+def test_a_reserved_name_is_published_for_a_relayed_client_that_only_its_duid_identifies() -> None:
+    lan = Lan6(1, policy=Policy(subnets6=(SUBNET,), reservations=(Reservation((OTHER_MAC,), hostname=b"desk"),)))
+    relays = [Relay(0, address("2001:db8:1::fe"), address("fe80::77"))]
+    held, _ = lan.client(duid=b"\0\3\0\1" + OTHER_MAC, relays=relays).boot()
+    assert Names(lan, 0).published() == {held: "desk.lan"}
 
 
 def test_a_peer_fetches_all_pages_but_version_0_3_gets_no_ipv6() -> None:

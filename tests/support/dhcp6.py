@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import math
 from dataclasses import replace
 from itertools import count
 
@@ -108,6 +109,30 @@ class Lan6(VirtualLan):
             if self.answers6:
                 break
         return [message for _, message in self.answers6 if message.xid == request.xid]
+
+
+FOLLOWED = Subnet6(prefix("::/64"), interface="client0")
+
+
+class FollowingLan(Lan6):
+    """Servers with a subnet ::/64. Their link begins with 2001:db8:1::/64."""
+
+    def __init__(self, servers, **policy):
+        self._ends = [{"2001:db8:1::": (math.inf, math.inf)}] * servers
+        super().__init__(servers, policy=Policy(**{"followed6": (FOLLOWED,), **policy}))
+
+    def client_link6(self, number):
+        own = [(address(first) + 2 + number, *ends) for first, ends in self._ends[number].items()]
+        link = super().client_link6(number)
+        return replace(link, addresses=tuple((each[0], 64) for each in own), lifetimes=tuple(own))
+
+    def set_prefixes(self, lifetimes, *numbers):
+        """Give some servers, or all, an address in each /64, with its preferred and valid lifetime."""
+        for number in numbers or range(len(self.nodes)):
+            self._ends[number] = {first: (self.now + x, self.now + y) for first, (x, y) in lifetimes.items()}
+            if number in self.running():
+                self.feed(number, e.ClientLink6Up(self.client_link6(number)))
+        self.run_for(8)
 
 
 class Client6:

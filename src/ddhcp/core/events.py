@@ -163,6 +163,7 @@ class ClientLink6:
     """A client interface with its MAC, its link-local address, and (address, prefix length) of its other IPv6 ones.
 
     ``answers_at``: those with a DNS server, which clients get unless another is configured.
+    ``lifetimes``: of those that expire, the address and until when it is preferred and valid.
     """
 
     name: str
@@ -170,6 +171,7 @@ class ClientLink6:
     link_local: int
     addresses: tuple[tuple[int, int], ...] = ()
     answers_at: tuple[int, ...] = ()
+    lifetimes: tuple[tuple[int, float, float], ...] = ()
 
 
 @dataclass(slots=True, frozen=True)

@@ -35,7 +35,7 @@ from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
 from .ipv6.binding import Binding6, read_binding
 from .membership.failure_detection import BEACON
-from .policy import Reservation
+from .policy import Policy, Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.absence import Cause
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
@@ -296,9 +296,14 @@ class Node:
         self._components.on_links_changed(now)
 
     def _on_client_link6_up(self, event: e.ClientLink6Up, now: float) -> None:
-        self._components.load_dhcp6().links.links[event.link.name] = event.link
-        self._components.on_links_changed(now)
-        self._components.ensure_supply(now)
+        if not self._components.load_dhcp6().on_link_up(event.link, now):
+            return
+        config = self._context.config
+        if (policy := self.with_link_prefixes(config.policy)) is not config.policy:
+            self._reconfigure(replace(config, policy=policy), now)
+        else:
+            self._components.on_links_changed(now)
+            self._components.ensure_supply(now)
 
     def _on_client_link6_down(self, event: e.ClientLink6Down, now: float) -> None:
         self._components.load_dhcp6().links.links.pop(event.name, None)
@@ -325,7 +330,10 @@ class Node:
         self._components.termination.release(event.address, now)
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
-        before, config = self._context.config, event.config
+        self._reconfigure(replace(event.config, policy=self.with_link_prefixes(event.config.policy)), now)
+
+    def _reconfigure(self, config: NodeConfig, now: float) -> None:
+        before = self._context.config
         if config.pool.block_size != self._context.pool.block_size:
             raise ConfigError("the block size of a running node cannot change")
         is_edited = config.policy != before.policy
@@ -412,6 +420,11 @@ class Node:
     def config(self) -> NodeConfig:
         """The configuration in force."""
         return self._context.config
+
+    def with_link_prefixes(self, policy: Policy) -> Policy:
+        """Return a policy as this node would apply it: with a subnet for each prefix that it follows."""
+        dhcp6 = self._components.dhcp6
+        return policy if dhcp6 is None else dhcp6.prefixes.applied_to(policy)
 
     def reservations(self) -> tuple[Reservation, ...]:
         """Return the local and shared reservations."""

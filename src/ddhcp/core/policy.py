@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable, Iterator, Sequence, Set
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final
 
 from ..primitives.identifiers import Address
@@ -18,10 +18,10 @@ from .definitions.client_class import KNOWN, ClientClass, Sent
 from .definitions.network import AddressRange, Network, finder, network_of
 from .definitions.profile import INFINITE_LEASE_S, MAX_LEASE_S, OWN_OPTIONS, OWN_OPTIONS6, Broadcast, Profile
 from .definitions.reservation import MAX_CLIENT_ID, Reservation, port_key
-from .definitions.subnet import PrefixPool, Subnet, Subnet6
+from .definitions.subnet import PrefixPool, Subnet, Subnet6, range_in
 from .errors import ConfigError
 from .host_table import HostTable, host_table
-from .ipv6.prefix import Prefix, address_text
+from .ipv6.prefix import ANY_LINK, Prefix, address_text
 from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
 
 if TYPE_CHECKING:
@@ -129,6 +129,7 @@ class Policy:
     ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
     ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
     ``serves_options6``: DHCPv6 clients get options also on a link without an IPv6 subnet.
+    ``followed6``: the subnets ``::/64``. A node adds one to ``subnets6`` for each prefix that they follow.
     ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
     """
 
@@ -155,6 +156,7 @@ class Policy:
     relays6: tuple[Prefix, ...] = ()
     hosts: HostTable = field(default_factory=HostTable, repr=False, compare=False)
     serves_options6: bool = False
+    followed6: tuple[Subnet6, ...] = ()
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -171,7 +173,7 @@ class Policy:
             known.add(each.name)
         for subnet in self.subnets:
             _require_known(f"subnet {subnet.name}", subnet.only, known)
-        for each6 in self.subnets6:
+        for each6 in (*self.subnets6, *self.followed6):
             names6 = [*each6.only, *(name for pool in each6.prefix_pools for name in pool.only)]
             _require_known(f"subnet {each6.name}", names6, known)
         if self.hosts.reservations is not self.reservations:
@@ -182,7 +184,20 @@ class Policy:
     def _lay_out(self) -> SlotPlan:
         from .definitions.slot_plan import SlotPlan  # a DHCPv4 server does not load it
 
-        return SlotPlan(self.subnets6, self.classes, self.hosts.special)
+        prefixes = self.followed_prefixes()
+        suffixed = [host for host in self.hosts.special if host.has_suffix] if prefixes else []
+        hosts = [*self.hosts.special, *(host.in_prefix(prefix) for host in suffixed for prefix in prefixes)]
+        classes = [_with_ranges_in(prefixes, each) if each.ranges6 else each for each in self.classes]
+        return SlotPlan(self.subnets6, classes, hosts)
+
+    def followed_prefixes(self) -> list[Prefix]:
+        """Return the prefixes that are followed and in use."""
+        return [each.network for each in self.subnets6 if each.is_followed and not each.is_retired]
+
+    def follower(self, interface: str) -> Subnet6 | None:
+        """Return the subnet ``::/64`` of a client interface: the one that names it, else the one that names none."""
+        found = [each for each in self.followed6 if each.interface in (interface, "")]
+        return max(found, key=lambda each: each.interface) if found else None
 
     def _check_reservations(self, known_classes: Set[str]) -> None:
         for host in self.hosts.special:
@@ -225,7 +240,7 @@ class Policy:
     @property
     def has_dhcp6(self) -> bool:
         """Whether DHCPv6 is served."""
-        return bool(self.subnets6) or self.serves_options6
+        return bool(self.subnets6 or self.followed6) or self.serves_options6
 
     @property
     def has_relays(self) -> bool:
@@ -316,6 +331,12 @@ class Policy:
                 yield "subnets", number, f"subnet {subnet.name} overlaps subnet {outer.name}"
             else:
                 outer = subnet
+
+
+def _with_ranges_in(prefixes: list[Prefix], client_class: ClientClass) -> ClientClass:
+    """Give a class its ranges of suffixes in each of the followed prefixes."""
+    ranges = [range_in(x, each) for each in client_class.ranges6 if each.first in ANY_LINK for x in prefixes]
+    return replace(client_class, ranges6=(*client_class.ranges6, *ranges))
 
 
 def _outer_first(network: Network) -> tuple[int, int]:

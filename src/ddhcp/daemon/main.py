@@ -180,7 +180,7 @@ def _run(
 
 def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
     """Name the IPv4 pool or, on an IPv6-only server, the first subnet once there is one."""
-    subnets6, names = config.policy.subnets6, settings[schema.CLIENT_INTERFACES]
+    subnets6, names = config.policy.subnets6 or config.policy.followed6, settings[schema.CLIENT_INTERFACES]
     if clients or schema.has_ipv4_pool(settings) or not (subnets6 or names):
         return str(config.pool)
     return str(subnets6[0].network) if subnets6 else "none"

@@ -9,13 +9,14 @@ from ipaddress import IPv6Address, IPv6Network
 from typing import Generic, TypeVar
 
 from ..console.durations import whole_number
-from ..core.ipv6.prefix import BITS, Range6
+from ..core.ipv6.prefix import ANY_LINK, BITS, Range6
 from .value_types import BadValue, Integer, OneOrMore, Text, ValueType, did_you_mean, excerpt
 
 Four = TypeVar("Four")
 Six = TypeVar("Six")
 
 MIN_LENGTH = 16  # of a subnet, a prefix pool or a reserved prefix; registries allocate longer ones
+FOLLOWED = IPv6Network((ANY_LINK.first, ANY_LINK.length))
 MAX_POOL_CLASSES = 1024
 _MAX_TEXT = 128  # characters; a range of two unabbreviated addresses fits
 _BETWEEN = re.compile(r"\s*(?:-|–|—|,|\.\.|\sto\s|\s)\s*", re.ASCII)
@@ -44,6 +45,14 @@ def read_ipv6(text: str) -> IPv6Address | None:
         return None if "%" in text else IPv6Address(text[1:-1] if text[:1] + text[-1:] == "[]" else text)
     except ValueError:
         return None
+
+
+def is_followed(network: object) -> bool:
+    """Return whether a subnet's ``network``, parsed or as written, is ``::/64``."""
+    try:
+        return (SUBNET6.read(network) if is_ipv6(network) else network) == FOLLOWED
+    except BadValue:
+        return False
 
 
 def _require_leasable(first: int, shown: object) -> None:
@@ -77,7 +86,8 @@ class _Address6(_Text6):
         address = read_ipv6(re.split("[/%]", text)[0])
         if address is None:
             raise self._bad(text)
-        _require_leasable(int(address), address)
+        if not 0 < int(address) <= ANY_LINK.last or address.ipv4_mapped:  # else it is a suffix
+            _require_leasable(int(address), address)
         if read_ipv6(text) is None:
             raise BadValue(f"{excerpt(text)} is not {self.what}; write {address} alone")
         return address
@@ -110,6 +120,20 @@ class _Network6(_Text6):
         if network.network_address != address:
             raise BadValue(f"{address}/{length} has host bits set; write {network}")
         return network
+
+
+class _Subnet6(_Network6):
+    """Setting type for the prefix of a subnet, which may follow that of its interface."""
+
+    def read(self, value: object) -> IPv6Network:
+        network = self._network(self._text(value))
+        if network == FOLLOWED:
+            return network
+        if not int(network.network_address):
+            raise BadValue(f"{network} is no prefix; write {FOLLOWED} to follow those of the interface")
+        return super().read(value)
+
+    parse = read
 
 
 class _Source6(_Network6):
@@ -211,6 +235,7 @@ class EitherFamily(Generic[Four, Six]):
 
 ADDRESS6 = _Address6()
 NETWORK6 = _Network6()
+SUBNET6 = _Subnet6()
 SOURCE6 = _Source6()
 RANGE6 = _Range6()
 PREFIX_POOL = _PrefixPool()

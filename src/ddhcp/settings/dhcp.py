@@ -9,7 +9,7 @@ from ..core import config as core
 from ..core import policy
 from ..core.ipv6.prefix import Range6
 from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, ROUTER, SOURCE, AddressRange
-from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, EitherFamily, PrefixPool
+from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, SUBNET6, EitherFamily, PrefixPool
 from .durations import LeaseTime, Seconds
 from .option_match import PORT, SENT, Port
 from .options import OPTION_NAME, OPTIONS
@@ -27,7 +27,7 @@ MAX_LIST = 1024  # entries of one list
 _Names = tuple[bytes, ...]
 _Ranges = tuple[AddressRange | Range6, ...]
 _Networks = tuple[IPv4Network | IPv6Network, ...]
-ANY_NETWORK = EitherFamily(NETWORK, NETWORK6)
+ANY_NETWORK = EitherFamily(NETWORK, SUBNET6)
 _RANGES = ListOf(EitherFamily(RANGE, RANGE6), MAX_LIST)
 _SOURCES = ListOf(EitherFamily(SOURCE, SOURCE6), MAX_LIST)
 
@@ -348,8 +348,9 @@ CLASS = Entries(
 )  # fmt: skip
 
 SUBNET_NETWORK: Setting[IPv4Network | IPv6Network | None] = Setting(
-    "network", ANY_NETWORK, None, "Prefix of the subnet: /8 to /30 in IPv4, usually /64 in IPv6"
-)
+    "network", ANY_NETWORK, None,
+    'Prefix of the subnet: /8 to /30 in IPv4, usually /64 in IPv6. "::/64" follows the prefixes of the interface',
+)  # fmt: skip
 SUBNET_RANGES: Setting[_Ranges] = Setting(
     "ranges", _RANGES, (), "Dynamic address ranges of the subnet", "all addresses"
 )
@@ -379,8 +380,9 @@ SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(
     "all clients",
 )
 SUBNET_INTERFACE: Setting[str | None] = Setting(
-    "interface", INTERFACE, None, "Client interface of the subnet, needed if the interface has no address in it", "none"
-)
+    "interface", INTERFACE, None, "Client interface of the subnet, needed if the interface has no address in it",
+    'none; for "::/64", all',
+)  # fmt: skip
 SUBNET = Entries(
     "subnet",
     "An IPv4 or IPv6 network with clients, on a client interface or behind relays. Where several subnets share a link, "

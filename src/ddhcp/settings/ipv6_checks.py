@@ -7,11 +7,14 @@ from ipaddress import IPv6Network
 from typing import NamedTuple
 
 from ..core.definitions.slot_plan import SlotPlan
-from ..core.ipv6.prefix import BITS, Prefix, Range6
+from ..core.ipv6.prefix import ANY_LINK, BITS, Prefix, Range6
 from ..core.ipv6.slots import slot_of
 from ..core.policy import Policy
 from . import dhcp
+from .addresses6 import FOLLOWED
 from .setting import Entry, Ipv6Problem, Problem, Settings
+
+MAX_SUFFIXES = 16384  # reserved ones, times the subnets ::/64 in each of which they are reserved
 
 Place = tuple[str | int, ...]
 
@@ -29,14 +32,16 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     """Find what overlaps, lies in no subnet, or cannot be kept in the lease table."""
     plan = policy.slots or SlotPlan(policy.subnets6, policy.classes, policy.hosts.special)
     in_ipv6 = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+    in_ipv6.sort(key=lambda entry: entry.get(dhcp.SUBNET_NETWORK) == FOLLOWED)
     subnets, pools = [], []
-    for entry, subnet in zip(in_ipv6, policy.subnets6, strict=True):
-        subnets.append(_span(subnet.network, (*entry.place, dhcp.SUBNET_NETWORK.name)))
+    for entry, subnet in zip(in_ipv6, (*policy.subnets6, *policy.followed6), strict=True):
+        if subnet.network != ANY_LINK:
+            subnets.append(_span(subnet.network, (*entry.place, dhcp.SUBNET_NETWORK.name)))
         pools += [
             _span(pool.prefix, (*entry.place, dhcp.PREFIX_POOLS.name, position))
             for position, pool in enumerate(subnet.prefix_pools)
         ]
-    if problems := list(_overlapping(subnets)):
+    if problems := [*_overlapping(subnets), *_followers(in_ipv6[len(subnets) :])]:
         return problems  # an address then has no single subnet
     addresses, prefixes = [], []
     for entry, host in zip(settings.all_of(dhcp.RESERVATION), policy.reservations, strict=True):
@@ -46,11 +51,43 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
             prefixes.append(_span(host.prefix6, (*entry.place, dhcp.HOST_PREFIX.name)))
     of_classes = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
     of_all = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
+    placed = [*addresses, *of_classes, *of_all]
     problems = [
         *_overlapping(pools), *_overlapping(addresses), *_overlapping(prefixes), *_overlapping(of_classes),
-        *_outside_subnets([*addresses, *of_classes, *of_all], plan), *_on_links(pools, prefixes, subnets, plan),
+        *_outside_subnets([x for x in placed if x.last not in ANY_LINK], plan),
+        *_suffixes([x for x in placed if x.last in ANY_LINK], len(policy.followed6)),
+        *_on_links(pools, prefixes, subnets, plan),
     ]  # fmt: skip
+    if not in_ipv6:
+        problems += [Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes]
     return problems or list(_sharing_slots([*addresses, *prefixes]))
+
+
+def _followers(entries: list[Entry]) -> Iterator[Problem]:
+    """Check the subnets that follow the prefixes of an interface."""
+    taken: set[str | None] = set()
+    for entry in entries:
+        interface = entry.get(dhcp.SUBNET_INTERFACE)
+        if interface in taken:
+            reason = f"another {FOLLOWED} is for {interface or 'all interfaces'}; give each its own interface"
+            yield Ipv6Problem(reason, (*entry.place, dhcp.SUBNET_NETWORK.name))
+        taken.add(interface)
+        for setting in (dhcp.SUBNET_RELAYS, dhcp.SUBNET_INTERFACE_ID):
+            if entry.has(setting):
+                reason = f"{FOLLOWED} follows a client interface; write out the prefix of a subnet behind relays"
+                yield Ipv6Problem(reason, (*entry.place, setting.name))
+        if entry.get(dhcp.PREFIX_POOLS) and interface is None:
+            reason = "a pool serves one link; add the subnet's interface"
+            yield Ipv6Problem(reason, (*entry.place, dhcp.PREFIX_POOLS.name))
+
+
+def _suffixes(spans: list[_Span], followers: int) -> Iterator[Problem]:
+    for span in spans if not followers else ():
+        reason = f'{span.text} has no prefix; write it out, or add a [[subnet]] with network = "{FOLLOWED}"'
+        yield Ipv6Problem(reason, span.place)
+    for span in spans[MAX_SUFFIXES // max(1, followers) :][:1]:
+        reason = f"{followers} subnets {FOLLOWED} allow {MAX_SUFFIXES // max(1, followers)} addresses without a prefix"
+        yield Ipv6Problem(f"{reason}; write the others out", span.place)
 
 
 def _span(addresses: Prefix | Range6, place: Place) -> _Span:
@@ -105,8 +142,6 @@ def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], p
         reserved, subnet = sorted(pair, key=lambda each: each.place)
         if reserved.place[0] != subnet.place[0]:
             yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
-    if not subnets:
-        yield from (Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes)
 
 
 def _sharing_slots(reserved: Iterable[_Span]) -> Iterator[Problem]:

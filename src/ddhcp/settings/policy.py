@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from ..core import policy as core
 from ..core.errors import ConfigError
-from ..core.ipv6.prefix import Prefix, Range6
+from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
 from ..core.pool import Pool
 from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
 from ..primitives.identifiers import Address
@@ -125,13 +125,15 @@ def _read(settings: Settings) -> _Result:
     problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
     if problems:
         return None, problems
+    in_ipv6 = [each for each in subnets if isinstance(each, core.Subnet6)]
     try:
         policy = core.Policy(
             everyone=_global_profile(settings),
             reservations=reservations,
             classes=classes,
             subnets=tuple(each for each in subnets if isinstance(each, core.Subnet)),
-            subnets6=tuple(each for each in subnets if isinstance(each, core.Subnet6)),
+            subnets6=tuple(each for each in in_ipv6 if each.network != ANY_LINK),
+            followed6=tuple(each for each in in_ipv6 if each.network == ANY_LINK),
             denied=frozenset(settings[dhcp.DENY]),
             relays=_networks(settings[dhcp.RELAYS]),
             relays6=_prefixes(settings[dhcp.RELAYS]),
@@ -158,7 +160,7 @@ def _read(settings: Settings) -> _Result:
     except ConfigError as error:
         return None, [Problem(str(error), ("dhcp",))]
     has_fixed6 = any(host.address6 or host.prefix6 for host in reservations)
-    if policy.subnets6 or _ranges6(settings[dhcp.RANGES]) or has_fixed6 or any(each.ranges6 for each in classes):
+    if in_ipv6 or _ranges6(settings[dhcp.RANGES]) or has_fixed6 or any(each.ranges6 for each in classes):
         from .ipv6_checks import ipv6_problems  # a DHCPv4 server does not load it
 
         problems = ipv6_problems(settings, policy)

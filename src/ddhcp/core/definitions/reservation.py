@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ...primitives.identifiers import Address
 from ..errors import ConfigError
-from ..ipv6.prefix import Prefix, address_text
+from ..ipv6.prefix import ANY_LINK, Prefix, address_text
 from ..pool import dotted
 from .network import Network
 from .profile import Profile
@@ -77,6 +77,15 @@ class Reservation:
         if not self.circuit_ids and not self.remote_ids:
             return []
         return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
+
+    @property
+    def has_suffix(self) -> bool:
+        """Whether ``address6`` is only the second half of an address, for each followed prefix."""
+        return self.address6 is not None and self.address6 in ANY_LINK
+
+    def in_prefix(self, network: Prefix) -> Reservation:
+        """Return the reservation of the address that this one's suffix has in a /64."""
+        return replace(self, address6=network.first | (self.address6 or 0), prefix6=None)
 
     @property
     def is_plain(self) -> bool:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ...primitives.identifiers import Address
 from ..errors import ConfigError
-from ..ipv6.prefix import BITS, Prefix, Range6
+from ..ipv6.prefix import ANY_LINK, BITS, Prefix, Range6
 from .network import AddressRange, Network
 from .profile import Profile
 
@@ -61,6 +61,8 @@ class Subnet6:
 
     The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
     ``interface_ids``: the Interface-Ids of relay agents that select it, before any address does.
+    ``is_followed``: it derives from a subnet ``::/64`` and a prefix of its interface. ``is_retired``: that prefix is
+    deprecated or gone, and its clients are told so.
     """
 
     network: Prefix
@@ -73,11 +75,27 @@ class Subnet6:
     interface: str = ""
     is_dynamic: bool = True
     interface_ids: tuple[bytes, ...] = ()
+    is_followed: bool = False
+    is_retired: bool = False
 
     def __post_init__(self) -> None:
         if not self.name:
             object.__setattr__(self, "name", str(self.network))
         _check_ranges(self)
+
+    def with_prefix(self, network: Prefix, interface: str, *, has_pools: bool, is_retired: bool) -> Subnet6:
+        """Derive the subnet of one prefix from this ``::/64``. Only one of several ``has_pools`` to delegate from."""
+        return replace(
+            self, network=network, name=f"{self.name} {network}" if self.name != str(ANY_LINK) else "",
+            ranges=() if is_retired else tuple([range_in(network, each) for each in self.ranges]),
+            prefix_pools=self.prefix_pools if has_pools else (), interface=interface,
+            is_dynamic=self.is_dynamic and not is_retired, is_followed=True, is_retired=is_retired,
+        )  # fmt: skip
+
+
+def range_in(network: Prefix, suffixes: Range6) -> Range6:
+    """Return the addresses of a /64 that have these suffixes."""
+    return Range6(network.first | suffixes.first, network.first | suffixes.last)
 
 
 def _check_ranges(subnet: Subnet | Subnet6) -> None:

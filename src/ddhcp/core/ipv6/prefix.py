@@ -69,6 +69,10 @@ class Prefix:
         return lease_text(self.first, self.length)
 
 
+ANY_LINK: Final = Prefix(0, 64)
+"""Stands for the prefixes that a client interface has. An address in it is a suffix for each of them."""
+
+
 @dataclass(frozen=True, slots=True)
 class Range6:
     """IPv6 addresses from ``first`` to ``last``, both included."""

@@ -17,7 +17,7 @@ from ...core import Node, NodeConfig
 from ...dhcp import host_label
 from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
-from .directory import Directory
+from .directory import Directory, reserved_addresses
 from .domains import Domains
 from .exchange import NameExchange
 from .files import read_text, replace_text
@@ -93,7 +93,7 @@ class NameCollector:
             leases, has_more = self._on_loop(self._leases.take_changed)
             self._directory.update_local(leases)
         for address, lease in self._directory.take_changed().items():
-            if lease is None:
+            if lease is None or self.domains.is_retired(address):
                 self._table.remove(address)
             else:
                 self._table.put(lease, self.domains.of(address), now, wall_offset)
@@ -135,8 +135,11 @@ class NameCollector:
     def _configure(self, config: NodeConfig) -> None:
         self._config, self._applied_domain = config, self.default_domain
         self.domains = Domains(config, self._applied_domain)
-        self._reserved_addresses = {x for host in config.policy.reservations for x in (host.address, host.address6)}
-        self._directory.set_reservations(config.policy.reservations)
+        policy, prefixes = config.policy, config.policy.followed_prefixes()
+        self._reserved_addresses = {x for host in policy.reservations for x in reserved_addresses(host, prefixes)}
+        # With several links, only its lease tells on which of them a host with a reserved suffix is.
+        is_one_link = len({each.interface for each in policy.subnets6 if each.is_followed}) == 1
+        self._directory.set_reservations(policy.reservations, prefixes if is_one_link else ())
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
         self._scan_at = 0.0
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp import host_label
 from ...primitives.identifiers import NO_PEER, NodeIdentity
@@ -24,13 +25,13 @@ class Directory:
         self._remote: dict[int, tuple[NodeIdentity, NamedLease]] = {}  # with the peer that reported it
         self._changed: set[int] = set()
 
-    def set_reservations(self, reservations: Iterable[Reservation]) -> None:
-        """Replace the reservations in the host name directory.
+    def set_reservations(self, reservations: Iterable[Reservation], prefixes: Sequence[Prefix] = ()) -> None:
+        """Replace the reservations in the host name directory. ``prefixes``: where reserved suffixes have their names.
 
         Every address counts as changed, since its domain may have changed as well.
         """
         self._changed.update(self._reserved, self._local, self._remote)
-        self._reserved = {lease.address: lease for host in reservations for lease in _as_leases(host)}
+        self._reserved = {lease.address: lease for host in reservations for lease in _as_leases(host, prefixes)}
         self._changed.update(self._reserved)
 
     def set_local(self, leases: dict[int, NamedLease], released: Iterable[int]) -> None:
@@ -86,12 +87,17 @@ class Directory:
         return leases[0] if leases else None
 
 
-def _as_leases(host: Reservation) -> list[NamedLease]:
+def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease]:
     """Represent a reservation as permanent leases, so that its name resolves while the host is off."""
     label = host_label(host.hostname)
     if label is None or host.deny:
         return []
     identifiers = (*host.client_ids, *(DUID_PREFIX + duid for duid in host.duids), label.encode())
     mac, client_id = (host.hardware_addresses[0], b"") if host.hardware_addresses else (bytes(6), identifiers[0])
-    addresses = (each for each in (host.address, host.address6) if each is not None)
-    return [NamedLease(address, label, mac, client_id, is_configured=True) for address in addresses]
+    return [NamedLease(each, label, mac, client_id, is_configured=True) for each in reserved_addresses(host, prefixes)]
+
+
+def reserved_addresses(host: Reservation, prefixes: Sequence[Prefix]) -> list[int]:
+    """Return the addresses of a reservation. A suffix stands for one in each of ``prefixes``."""
+    in_ipv6 = [host.in_prefix(each).address6 for each in prefixes] if host.has_suffix else [host.address6]
+    return [each for each in (host.address, *in_ipv6) if each is not None]

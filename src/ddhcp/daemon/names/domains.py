@@ -7,6 +7,7 @@ import re
 from ...core import NodeConfig
 from ...core.policy import finder
 from ...dhcp.constants import OPT_DOMAIN_NAME
+from .directory import reserved_addresses
 from .leases import FIRST_IPV6
 
 _MAX_DOMAIN = 189  # characters; with a label of 63 and a dot, a name has 253 (RFC 1035 2.3.4)
@@ -25,7 +26,7 @@ class Domains:
             address: _parse(host.profile.options[OPT_DOMAIN_NAME])
             for host in config.policy.reservations
             if OPT_DOMAIN_NAME in host.profile.options
-            for address in (host.address, host.address6)
+            for address in reserved_addresses(host, config.policy.followed_prefixes())
         }
         self._slots = config.policy.slots
         self._of_subnets6 = {
@@ -35,6 +36,11 @@ class Domains:
         }
         local = (*self._of_subnets, *self._of_subnets6.values(), *self._of_hosts.values())
         self.all = frozenset({self.default, *local} - {""})
+
+    def is_retired(self, address: int) -> bool:
+        """Return whether an address is in a prefix that its link no longer uses, and so has no name."""
+        number = self._slots.subnet_at(address) if self._slots is not None and address >= FIRST_IPV6 else None
+        return self._slots is not None and number is not None and self._slots.subnets[number].is_retired
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""

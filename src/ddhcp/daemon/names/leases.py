@@ -10,7 +10,7 @@ from itertools import islice
 
 from ...core import Node
 from ...core.ipv6.binding import Binding6, read_binding
-from ...core.ipv6.prefix import BITS
+from ...core.ipv6.prefix import BITS, is_unique_local
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
@@ -53,6 +53,16 @@ class NamedLease:
     def is_ipv6(self) -> bool:
         """Whether the address is an IPv6 address."""
         return self.address >= FIRST_IPV6
+
+    @property
+    def reach(self) -> int:
+        """See :func:`reach_of`."""
+        return reach_of(self.address)
+
+
+def reach_of(address: int) -> int:
+    """Tell IPv4 (0), global (1) and unique local (2) addresses apart. A name has at most one address of each."""
+    return 0 if address < FIRST_IPV6 else 1 + is_unique_local(address)
 
 
 def table_number(address: int) -> Address:

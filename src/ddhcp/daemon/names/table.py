@@ -6,7 +6,7 @@ all nodes therefore converge on the best-ranked winner, whatever their clocks sa
 
 A holder that no longer answers probes ranks behind all others, until it answers or renews. One node probes it for all.
 
-The winner's best lease of the other address family gets the name too. Only IPv4 addresses are probed.
+The winner's best IPv4, global and unique local address all get the name. Only IPv4 addresses are probed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ import math
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import islice
 
 from ...dhcp import FORBIDDEN_NAMES
 from ...primitives.identifiers import Address
@@ -64,16 +63,16 @@ class _Candidate:
     is_refusal_reported: bool = False
 
     def is_sibling(self, other: _Candidate) -> bool:
-        """Whether a lease is this host's in the other address family. Without a MAC address, the name must do."""
+        """Whether a lease is this host's of another reach. Without a MAC address, the name must do."""
         ours, theirs = self.lease, other.lease
-        if ours.is_ipv6 == theirs.is_ipv6:
+        if ours.reach == theirs.reach:
             return False
         has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
         if has_same_id or (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac):
             return True
         if ours.is_configured or theirs.is_configured:
             return ours.is_configured and theirs.is_configured
-        return is_stand_in(ours.mac) or is_stand_in(theirs.mac)
+        return ours.is_ipv6 != theirs.is_ipv6 and (is_stand_in(ours.mac) or is_stand_in(theirs.mac))
 
     @property
     def is_absent(self) -> bool:
@@ -270,8 +269,12 @@ class NameTable:
 
 
 def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
-    """Return the first candidate, and the first of the same host in the other address family."""
-    return [ranked[0], *islice(filter(ranked[0].is_sibling, ranked), 1)]
+    """Return the first candidate, and the first of the same host in each other reach."""
+    found = {ranked[0].lease.reach: ranked[0]}
+    for each in filter(ranked[0].is_sibling, ranked):
+        if all(map(each.is_sibling, found.values())):
+            found[each.lease.reach] = each
+    return list(found.values())
 
 
 def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
@@ -282,13 +285,13 @@ def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
 
 def _order_renewals(candidates: list[_Candidate]) -> None:
     """Date each lease of a client at least a second after its previous one, since peers exchange whole seconds."""
-    previous: dict[tuple[bytes, bool], tuple[float, int]] = {}
+    previous: dict[tuple[bytes, int], tuple[float, int]] = {}
     for each in sorted(candidates, key=lambda each: each.lease.renewed_at):
         lease = each.lease
-        earlier_at, earlier_s = previous.get((lease.mac, lease.is_ipv6), (lease.renewed_at, 0))
+        earlier_at, earlier_s = previous.get((lease.mac, lease.reach), (lease.renewed_at, 0))
         at_s = max(each.observed_at_s, earlier_s + (lease.renewed_at > earlier_at))
         each.renewed_at_s = max(each.renewed_at_s, at_s)
-        previous[lease.mac, lease.is_ipv6] = (lease.renewed_at, at_s)
+        previous[lease.mac, lease.reach] = (lease.renewed_at, at_s)
 
 
 def _share_presence(candidates: list[_Candidate]) -> None:

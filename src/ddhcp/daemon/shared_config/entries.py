@@ -17,6 +17,7 @@ from ...dhcp import OPTIONS, option_name
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Entries, Entry, Setting, dhcp, names, schema
 from ...settings.addresses import MAC
+from ...settings.addresses6 import FOLLOWED, is_followed
 from ...settings.families import read_fields
 from ...settings.options import IPV6_PART
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
@@ -53,6 +54,15 @@ FIELDS: Final = {
 }
 
 
+def shared_fields(kind: str, network: object) -> Mapping[str, Setting[object]]:
+    """Return the keys of a table that are shared. ``network``: its value of that key, parsed or as written.
+
+    A subnet ``::/64`` has only its ``interface`` to say where it is, and can name none but a client interface.
+    """
+    is_follower = kind == dhcp.SUBNET.name and is_followed(network)
+    return FIELDS[kind] | {dhcp.SUBNET_INTERFACE.name: dhcp.SUBNET_INTERFACE} if is_follower else FIELDS.get(kind, {})
+
+
 def option_key(code: int) -> str:
     """Return the configuration key of a global DHCP option."""
     code %= IPV6_PART
@@ -62,6 +72,8 @@ def option_key(code: int) -> str:
 def table_key(table: Entries, entry: Entry) -> str:
     """Return the configuration key of a subnet, class or reservation."""
     value = next(filter(None, map(entry.values.get, _IDENTIFIERS)), "unnamed")
+    if value == FOLLOWED and entry.get(dhcp.NAME):  # each interface may have one
+        return f"{table.name} {value} {entry.get(dhcp.NAME)}"
     first = value[0] if isinstance(value, tuple) else value
     return f"{table.name} {first.hex(':') if isinstance(first, bytes) else first}"
 
@@ -107,9 +119,9 @@ def parse(key: str, value: str) -> Any:
         return MAC.read(key.removeprefix(DENY))
     if key.startswith(ORDER) and isinstance(raw, list):
         return {str(each): position for position, each in enumerate(raw)}
-    is_table = kind in TABLES and isinstance(raw, dict) and raw.keys() <= FIELDS[kind].keys()
-    if is_table and (is_part or set(TABLES[kind].required) <= raw.keys()):
-        return read_fields(FIELDS[kind], raw, lambda setting, given, name: setting.kind.read(given))
+    fields = shared_fields(kind, raw.get(dhcp.SUBNET_NETWORK.name)) if isinstance(raw, dict) else {}
+    if fields and raw.keys() <= fields.keys() and (is_part or set(TABLES[kind].required) <= raw.keys()):
+        return read_fields(fields, raw, lambda setting, given, name: setting.kind.read(given))
     raise ValueError(_UNSUPPORTED)
 
 

@@ -173,7 +173,9 @@ class _Merge:
     def _tables(self, table: Entries, keys: Iterable[str]) -> tuple[Entry, ...]:
         """Merge shared and local subnets or classes field by field, keeping the order of both lists."""
         own = list(self._local.all_of(table))
-        positions = {entries.table_key(table, entry): position for position, entry in enumerate(own)}
+        positions: dict[str, int] = {}
+        for number, entry in enumerate(own):
+            positions[entries.unused_key(entries.table_key(table, entry), positions)] = number
         # The first matching subnet wins, but the last matching class.
         order = dict.fromkeys(range(len(own))) if table is dhcp.SUBNET else {}
         placed = len(order)

@@ -26,7 +26,7 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
-from ...state.lease import ASSIGNED, HELD
+from ...state.lease import ASSIGNED, HELD, LEASED
 from ...state.limits import remember
 from ..admission.gate import Admission
 from ..exchange import Exchange, Translation
@@ -35,10 +35,11 @@ from ..handlers.discover import DiscoverHandler
 from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
 from ..subnets.client_policy import ClientPolicy
-from .client_policy import LOCAL, THIS_SERVER, Policies6
+from .client_policy import THIS_SERVER, Policies6
 from .clones import Clones
 from .forwarded_grants import ForwardedGrants
 from .holders import Holders
+from .link_prefixes import LinkPrefixes
 from .pool_choice import PoolChoice
 from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
@@ -55,10 +56,8 @@ class IaRequest(Translation):
     def __init__(
         self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, kind: int
     ) -> None:
-        # Requests to peers are matched by xid and chaddr, and the groups of an IA have the same chaddr.
-        super().__init__(
-            xid=transaction.request.xid | (association.group == LOCAL) << _XID_BITS, chaddr=association.chaddr
-        )
+        # Requests to peers are matched by xid and chaddr, and the parts of an IA have the same chaddr.
+        super().__init__(xid=transaction.request.xid | association.part << _XID_BITS, chaddr=association.chaddr)
         self.options[c4.OPT_MESSAGE_TYPE] = OCTETS[kind]
         self._owner = owner
         self._transaction = transaction
@@ -94,7 +93,7 @@ class IaRequest(Translation):
 
     def on_nak(self, address: Address, now: float) -> None:
         if self._is_awaited():
-            self._owner.on_nak(self._transaction, self._association)
+            self._owner.on_nak(self._transaction, self._association, now)
 
     def log_fields(self, address: Address) -> dict[str, object]:
         transaction, association = self._transaction, self._association
@@ -109,7 +108,7 @@ class Associations(Component):
         self, state: State, authority: Authority, termination: Termination, admission: Admission,
         discovers: DiscoverHandler, requests: RequestHandler, ack_nak: AckNakDecider,
         release_decline: ReleaseDeclineHandler, policies: Policies6, pools: PoolChoice, transactions: Transactions,
-        forwarded_grants: ForwardedGrants, holders: Holders,
+        forwarded_grants: ForwardedGrants, holders: Holders, prefixes: LinkPrefixes,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
@@ -122,6 +121,7 @@ class Associations(Component):
         self._policies = policies
         self._pools = pools
         self.holders = holders
+        self._prefixes = prefixes
         self._clones = Clones(state)
         self.transactions = transactions
         transactions.on_reply = self._release_withdrawn
@@ -167,13 +167,14 @@ class Associations(Component):
             else:
                 self._replace(transaction, association, now)
         elif slot is None and self._slots.run_at(slot_of(chosen.address, chosen.length)) is not None:
-            self.on_nak(transaction, association)  # its slot stands for another address
+            self.on_nak(transaction, association, now)  # its slot stands for another address
         else:
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
     def are_on_link(self, transaction: Transaction, leases: list[IaLease]) -> bool:
-        """Return whether all addresses are in the subnets of the client's link."""
-        return all(self._slots.subnet_at(each.address) in transaction.client.subnets for each in leases)
+        """Return whether all addresses are in the subnets of the client's link, and in none that is retired."""
+        in_use = [number for number in transaction.client.subnets if not self._slots.subnets[number].is_retired]
+        return all(self._slots.subnet_at(each.address) in in_use for each in leases)
 
     def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
         """Return the one address or prefix that an IA may keep of those that it names."""
@@ -263,13 +264,22 @@ class Associations(Component):
         association.status = status
         self.transactions.finish(transaction, association, now)
 
+    def _withdrawn(self, association: Association, named: IaLease, now: float) -> IaLease:
+        """Return an address or prefix with a lifetime of 0. In a deprecated prefix, it is left to run out."""
+        lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
+        lease = self._leases.at(slot_of(named.address, named.length))
+        is_held = lease is not None and lease.state is LEASED and lease.chaddr == association.chaddr
+        if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
+            return IaLease(named.address, named.length)
+        return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
+
     def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
         if transaction.request.kind == c.REBIND and self._peers.has_differing_partner:
             return  # it may extend the lease, and the client may act on its Reply
         for association in transaction.associations:
             for each in association.withdrawn:
                 slot = slot_of(each.address, each.length)
-                if slot != association.slot and self._holds(association, slot):
+                if not each.valid_s and slot != association.slot and self._holds(association, slot):
                     self._termination.release(slot, now)
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
@@ -293,19 +303,19 @@ class Associations(Component):
     def on_ack(
         self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
     ) -> None:
-        """Put what was granted into the Reply. Anything else that a renewing IA names gets a lifetime of 0."""
+        """Put what was granted into the Reply. Anything else that a renewing IA names is withdrawn."""
         association.slot, association.lease_s, association.is_granted = slot, lease_s, True
         if transaction.request.kind in (c.RENEW, c.REBIND):
             granted = self._slots.leased_at(slot)
             others = [x for x in _named(association.ia) if (x.address, x.length) != granted]
-            association.withdrawn = [IaLease(each.address, each.length) for each in others]
+            association.withdrawn = [self._withdrawn(association, each, now) for each in others]
         self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
 
-    def on_nak(self, transaction: Transaction, association: Association) -> None:
+    def on_nak(self, transaction: Transaction, association: Association, now: float) -> None:
         """Withdraw what a renewing IA names, and look for something else."""
         if transaction.request.kind in (c.RENEW, c.REBIND):
-            association.withdrawn = [IaLease(each.address, each.length) for each in _named(association.ia)]
+            association.withdrawn = [self._withdrawn(association, each, now) for each in _named(association.ia)]
         self._context.internal_events.append(Continuation(partial(self._replace, transaction, association)))
 
     # --- messages that end bindings -----------------------------------------------------------------
@@ -313,9 +323,9 @@ class Associations(Component):
     def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
         """Withdraw the offers to a client whose Request names another server, and count what it asks that for."""
         for each in transaction.associations:
-            for named in _named(each.ia)[:1]:
-                self.holders.count(transaction, each, slot_of(named.address, named.length))
             lease = self._pools.binding(transaction, each)
+            for named in _named(each.ia)[:1] if lease is None or lease.state not in HELD else ():
+                self.holders.count(transaction, each, slot_of(named.address, named.length))
             if lease is not None:
                 message = self._message(transaction, each, c4.REQUEST, self._slots.pool_at(lease.address), None)
                 for named in _named(each.ia)[:1]:

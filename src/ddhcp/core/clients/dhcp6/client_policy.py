@@ -14,7 +14,7 @@ from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ...definitions.slot_plan import NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6
-from ...ipv6.prefix import BITS, Prefix, is_unique_local
+from ...ipv6.prefix import ANY_LINK, BITS, Prefix, is_unique_local
 from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
@@ -23,9 +23,11 @@ from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
 THIS_SERVER: Final = 1  # in place of option 54
-# The groups of pools, of each of which an IA gets one lease. That of prefixes is the option code of IA_PD.
+# An IA gets one lease of each group of pools: global addresses, unique local ones, and those of each followed prefix.
+# The group of delegated prefixes is the option code of IA_PD.
 GLOBAL: Final = c.OPT_IA_NA
-LOCAL: Final = -c.OPT_IA_NA  # unique local addresses
+_LOCAL: Final = 0
+_FIRST_FOLLOWED: Final = 100  # plus the subnet's position
 _ADDRESS_SIZE: Final = 16
 _ARCHITECTURE_4: Final = 93
 _ARCHITECTURE_6: Final = 61  # RFC 5970 3.3, with the values of DHCPv4
@@ -53,29 +55,28 @@ class Client:
     """What the configuration says about the clients on a link that have the same reservation and classes.
 
     ``pools``: by group, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
+    ``groups``: those that have addresses for them, with their subnets.
     ``terms``: by subnet. ``denied``: why they are not served, "" if they are.
     """
 
-    __slots__ = ("denied", "host", "link", "policies", "pools", "reserved", "subnets", "terms")
+    __slots__ = ("denied", "groups", "host", "link", "policies", "pools", "reserved", "subnets", "terms")
 
     def __init__(self, link: ClientLink6, subnets: tuple[int, ...], host: Reservation | None, denied: str) -> None:
         self.link = link
         self.subnets = subnets
         self.host = host
         self.denied = denied
-        self.pools: dict[int, list[int]] = {GLOBAL: [], LOCAL: [], c.OPT_IA_PD: []}
+        self.pools: dict[int, list[int]] = {GLOBAL: [], c.OPT_IA_PD: []}
+        self.groups: dict[int, list[Prefix]] = {}
         self.reserved: dict[int, Address] = {}
         self.terms: dict[int, Terms] = {}
         self.policies: dict[tuple[int, Address | None], ClientPolicy] = {}  # by pool and reserved slot
 
-    def is_served(self, group: int) -> bool:
-        """Return whether a pool or a reservation of a group is for these clients."""
-        return bool(self.pools[group]) or group in self.reserved
 
-
-def group_of(address: int) -> int:
-    """Return the group of the pools that an address may be from."""
-    return LOCAL if is_unique_local(address) else GLOBAL
+def _group_of(slots: SlotPlan, subnet: int) -> int:
+    if slots.subnets[subnet].is_followed:
+        return _FIRST_FOLLOWED + subnet
+    return _LOCAL if is_unique_local(slots.subnets[subnet].network.first) else GLOBAL
 
 
 class Policies6(Component):
@@ -149,15 +150,18 @@ class Policies6(Component):
         if slots is None or not subnets:
             client.terms[NO_SUBNET] = self.terms(link, _ANY_SUBNET, classes, host)
             return client
-        for subnet in subnets:
+        for subnet in sorted(subnets, key=lambda each: self._policy.subnets6[each].is_retired):
             client.terms[subnet] = self.terms(link, slots.subnets[subnet], classes, host)
+            client.pools.setdefault(_group_of(slots, subnet), [])
             for pool in slots.pools_of[subnet]:
                 only, is_address = self._classes.of(slots.pools[pool].only), slots.pools[pool].length == BITS
                 if slots.dynamic[pool] and (not only or only & memberships):
-                    group = group_of(slots.subnets[subnet].network.first) if is_address else c.OPT_IA_PD
-                    client.pools[group].append(pool)
+                    client.pools[_group_of(slots, subnet) if is_address else c.OPT_IA_PD].append(pool)
         for each in reversed(hosts):
             client.reserved.update(_reserved_slots(each, subnets, slots))
+        for subnet in sorted(subnets, key=lambda each: is_unique_local(self._policy.subnets6[each].network.first)):
+            if client.pools[group := _group_of(slots, subnet)] or group in client.reserved:
+                client.groups.setdefault(group, []).append(slots.subnets[subnet].network)
         return client
 
     def terms(
@@ -168,10 +172,10 @@ class Policies6(Component):
         layers += [host.profile] if host is not None else []
         options = {code: value for layer in layers for code, value in layer.options6.items()}
         if c.OPT_DNS_SERVERS in options:
-            own = _nearest([address for address, _ in link.addresses], subnet)
-            options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], own)
+            own = _nearest(self._lasting([address for address, _ in link.addresses]), subnet)
+            options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], own, subnet)
         else:
-            options[c.OPT_DNS_SERVERS] = _nearest(list(link.answers_at), subnet)
+            options[c.OPT_DNS_SERVERS] = _nearest(self._lasting(list(link.answers_at)), subnet)
         domain = self._context.config.options.get(c4.OPT_DOMAIN_NAME, b"")
         for layer in layers:
             domain = layer.options.get(c4.OPT_DOMAIN_NAME, domain)
@@ -185,6 +189,13 @@ class Policies6(Component):
             most_specific(layers, "rebinding_time_s", None) or 0,
             domain.decode("ascii", "replace"),
         )
+
+    def _lasting(self, addresses: list[int]) -> list[int]:
+        """Return the addresses that are in no retired prefix."""
+        slots = self._policy.slots
+        if slots is None or not self._policy.followed6:
+            return addresses
+        return [x for x in addresses if (at := slots.subnet_at(x)) is None or not slots.subnets[at].is_retired]
 
     def terms_of(self, client: Client, pool: int) -> Terms:
         """Return a client's terms in the subnet of a pool."""
@@ -213,7 +224,7 @@ class Policies6(Component):
 def _located(host: Reservation, slots: SlotPlan) -> Reservation:
     """Describe a host to the index, with the positions of IPv6 subnets in place of IPv4 addresses."""
     subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
-    if subnet is None and host.prefix6 is None and host.address is not None:
+    if subnet is None and host.prefix6 is None and host.address is not None and not host.has_suffix:
         subnet = ELSEWHERE
     only = [at for at, each in enumerate(slots.subnets) if _is_among(each, host.subnets6)] if host.subnets6 else []
     is_nowhere = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None)) and not only
@@ -223,20 +234,25 @@ def _located(host: Reservation, slots: SlotPlan) -> Reservation:
 
 
 def _is_among(subnet: Subnet6, networks: tuple[Prefix, ...]) -> bool:
-    return any(subnet.network.first in each for each in networks)
+    return any(subnet.network.first in each for each in networks) or (subnet.is_followed and ANY_LINK in networks)
 
 
 def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, Address]:
     """Return a host's reserved slots that apply on a link. A prefix outside the pools goes with the host's address."""
     found: dict[int, Address] = {}
-    is_at_home = host.address6 is None or slots.subnet_at(host.address6) in subnets
-    if host.address6 is not None and is_at_home and (slot := slots.slot_of(host.address6, BITS)) is not None:
-        found[group_of(host.address6)] = slot
+    is_at_home = host.address6 is None
+    for number in subnets if host.address6 is not None else ():
+        subnet = slots.subnets[number]
+        here = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
+        if here.address6 is not None and here.address6 in subnet.network:
+            is_at_home, slot = True, slots.slot_of(here.address6, BITS)
+            if slot is not None and slots.reserved.get(slot) == here:
+                found[_group_of(slots, number)] = slot
     if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
         pool = slots.pool_at(slot)
-        if slots.pools[pool].subnet in subnets if pool else is_at_home:
+        if (slots.pools[pool].subnet in subnets if pool else is_at_home) and slots.reserved.get(slot) is host:
             found[c.OPT_IA_PD] = slot
-    return {kind: slot for kind, slot in found.items() if slots.reserved.get(slot) is host}
+    return found
 
 
 def _nearest(addresses: list[int], subnet: Subnet6) -> bytes:
@@ -245,10 +261,16 @@ def _nearest(addresses: list[int], subnet: Subnet6) -> bytes:
     return found[0].to_bytes(_ADDRESS_SIZE, "big") if found else b""
 
 
-def _with_own_address(servers: bytes, own: bytes) -> bytes:
-    """Replace the unspecified address in a list of servers by this node's."""
-    entries = [servers[at : at + _ADDRESS_SIZE] for at in range(0, len(servers), _ADDRESS_SIZE)]
-    return b"".join([entry if any(entry) else own for entry in entries])
+def _with_own_address(servers: bytes, own: bytes, subnet: Subnet6) -> bytes:
+    """Complete a list of servers: the unspecified address is this node's, and a suffix is in the followed prefix."""
+    found: list[bytes] = []
+    for at in range(0, len(servers), _ADDRESS_SIZE):
+        entry = servers[at : at + _ADDRESS_SIZE]
+        address = int.from_bytes(entry, "big")
+        if address and address in ANY_LINK and subnet.is_followed:
+            entry = (subnet.network.first | address).to_bytes(_ADDRESS_SIZE, "big")
+        found.append(entry if address else own)
+    return b"".join(found)
 
 
 def _as_dhcp4(request: Message, mac: bytes) -> Message4:

@@ -120,9 +120,11 @@ class Links6(Component):
         """
         found: dict[str, ClientLink] = {}
         slots = self.slots
+        retired = {each.network for each in self._context.config.policy.subnets6 if each.is_retired}
         for link in self.links.values() if slots is not None else ():
             assert slots is not None
             networks = [slots.subnets[number].network for number in self._on_links[link.name]]
+            networks.sort(key=lambda each: each in retired)
             own = sorted(address for address, _ in link.addresses)
             if not networks and not own:
                 continue

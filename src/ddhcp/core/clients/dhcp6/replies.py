@@ -17,7 +17,8 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ..replies import configured_timers
 from .client_policy import Policies6, Terms
-from .retries import Retries
+from .link_prefixes import LinkPrefixes
+from .retries import UNSERVED_RETRY_S, Retries
 from .transaction import Association, Transaction
 
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
@@ -31,9 +32,10 @@ _UUID_VERSION_8: Final = 8 << 76 | 2 << 62  # RFC 9562 5.8
 class Replies6(Component):
     """Emits replies, with the hook calls and log lines of what they grant."""
 
-    def __init__(self, state: State, policies: Policies6) -> None:
+    def __init__(self, state: State, policies: Policies6, prefixes: LinkPrefixes) -> None:
         super().__init__(state)
         self._policies = policies
+        self._prefixes = prefixes
         self._duid, self._duid_of = b"", NO_PEER
         self._retries = Retries()
 
@@ -51,7 +53,7 @@ class Replies6(Component):
         request, client = transaction.request, transaction.client
         ias: list[Ia] = []
         bound = [each for each in transaction.associations if each.slot]
-        t1_s = t2_s = INFINITE_LEASE_S if bound else 0
+        t1_s = t2_s = INFINITE_LEASE_S if bound else UNSERVED_RETRY_S  # for a client with only deprecated addresses
         for each in transaction.associations:
             leases = list(each.withdrawn)
             if each.slot:
@@ -93,9 +95,11 @@ class Replies6(Component):
         valid_s = association.lease_s
         if valid_s != INFINITE_LEASE_S and association.is_granted:  # the reply may have waited for another IA
             valid_s = max(1, valid_s - int(now - association.decided_at))
-        return IaLease(
-            run.address_at(association.slot), run.length, min(valid_s, terms.preferred_s or valid_s), valid_s
-        )
+        address, preferred_s = run.address_at(association.slot), terms.preferred_s or valid_s
+        limits_s = self._prefixes.lifetimes_s(address, now) if self._context.config.policy.followed6 else None
+        if limits_s is not None:
+            preferred_s, valid_s = min(preferred_s, limits_s[0]), min(valid_s, max(1, limits_s[1]))
+        return IaLease(address, run.length, min(valid_s, preferred_s), valid_s)
 
     def _report(self, transaction: Transaction, association: Association) -> None:
         assert self._leases.plan.slots is not None
@@ -158,7 +162,8 @@ def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:
     """Return T1 and T2: as configured, else 0.5 and 0.8 times the preferred lifetime (RFC 8415 21.4)."""
     preferred_s = lease.preferred_s
     t1_s, t2_s = max(1, preferred_s // 2), max(1, preferred_s * 4 // 5)
-    if terms.t1_s or terms.t2_s:
+    is_cut = preferred_s < min(lease.valid_s, terms.preferred_s or lease.valid_s)  # to the lifetime of its prefix
+    if (terms.t1_s or terms.t2_s) and not (is_cut and max(terms.t1_s, terms.t2_s) >= preferred_s):
         is_shortened = lease.valid_s < terms.valid_s
         return configured_timers(terms.t1_s, terms.t2_s, lease.valid_s, t1_s, t2_s, is_shortened=is_shortened)
     return (preferred_s, preferred_s) if preferred_s == INFINITE_LEASE_S else (t1_s, t2_s)

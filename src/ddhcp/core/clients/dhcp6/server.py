@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 from typing import Final
 
 from ....dhcp import DecodeError
@@ -29,6 +30,7 @@ from ..server import MAX_QUEUED_S
 from .associations import Associations
 from .client_policy import Client, Policies6
 from .former_prefixes import FormerPrefixes
+from .link_prefixes import LinkPrefixes
 from .links import Links6
 from .other_servers import OtherServers
 from .replies import Replies6
@@ -44,11 +46,12 @@ class Server6(Component):
 
     def __init__(
         self, state: State, load_balancer: LoadBalancer, links: Links6, policies: Policies6, replies: Replies6,
-        associations: Associations, former_prefixes: FormerPrefixes,
+        associations: Associations, former_prefixes: FormerPrefixes, prefixes: LinkPrefixes,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._load_balancer = load_balancer
         self.links = links
+        self.prefixes = prefixes
         self._policies = policies
         self._replies = replies
         self.associations = associations
@@ -65,6 +68,11 @@ class Server6(Component):
         limits = self._context.config.policy.limits
         self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)  # the pipeline has the total
         self._query_rate = RateLimiter(limits.discover_per_s, limits.discover_burst, INFORMS_PER_S, INFORM_BURST)
+
+    def on_link_up(self, link: ClientLink6, now: float) -> bool:
+        """Note the state of a link. Returns whether more has changed than lifetimes, which advertisements renew."""
+        before, self.links.links[link.name] = self.links.links.get(link.name), link
+        return self.prefixes.update(link, now) or before is None or replace(before, lifetimes=link.lifetimes) != link
 
     def restore(self, rows: list[StoredLease], now: float) -> None:
         """Learn from the stored leases what this node served, and to whom."""

@@ -9,14 +9,14 @@ from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
 from ...ipv6.binding import ia_chaddr, ia_identity
-from .client_policy import GLOBAL, LOCAL, Client, group_of
+from .client_policy import GLOBAL, Client
 from .sender import Sender
 
 
 class Association:
     """One IA of a message, and its outcome so far.
 
-    ``group``: what it asks for. Where a link has unique local and global addresses, an IA_NA is one of each group.
+    ``group``: what it asks for. An IA_NA is divided into one for each group of its link, which ``part`` numbers.
     ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
     ``withdrawn``: what the client must stop using. ``status``: why it gets nothing.
     ``is_waiting``: it is queued for an address of ``pool``. ``attempts``: how often one was allocated for it.
@@ -24,10 +24,11 @@ class Association:
 
     __slots__ = (
         "attempts", "chaddr", "decided_at", "group", "ia", "identity", "is_done", "is_granted", "is_waiting", "lease_s",
-        "pool", "slot", "status", "withdrawn",
+        "part", "pool", "slot", "status", "withdrawn",
     )  # fmt: skip
 
-    def __init__(self, ia: Ia, duid: bytes, group: int) -> None:
+    def __init__(self, ia: Ia, duid: bytes, group: int, part: int = 0) -> None:
+        self.part = part
         self.ia = ia
         self.group = group
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
@@ -82,12 +83,13 @@ class Transaction:
 
 
 def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
-    """Divide an IA among the groups that serve it."""
+    """Divide an IA among the groups that serve it. The first answers for the addresses that are in none."""
     if ia.kind != c.OPT_IA_NA:
         return [Association(ia, duid, ia.kind)]
-    if not (client.is_served(GLOBAL) and client.is_served(LOCAL)):
-        return [Association(ia, duid, LOCAL if client.is_served(LOCAL) else GLOBAL)]
-    return [
-        Association(Ia(ia.kind, ia.iaid, 0, 0, [x for x in ia.leases if group_of(x.address) == group]), duid, group)
-        for group in (GLOBAL, LOCAL)
-    ]
+    if len(client.groups) < 2:
+        return [Association(ia, duid, next(iter(client.groups), GLOBAL))]
+    found = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(client.groups)]
+    for lease in ia.leases:
+        homes = [x for x in found if any(lease.address in network for network in client.groups[x.group])]
+        (homes or found)[0].ia.leases.append(lease)
+    return found

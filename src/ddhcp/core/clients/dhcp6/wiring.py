@@ -19,6 +19,7 @@ from .client_policy import Policies6
 from .former_prefixes import FormerPrefixes
 from .forwarded_grants import ForwardedGrants
 from .holders import Holders
+from .link_prefixes import LinkPrefixes
 from .links import Links6
 from .pool_choice import PoolChoice
 from .replies import Replies6
@@ -33,11 +34,12 @@ def make_server(
 ) -> Server6:  # fmt: skip
     """Build the DHCPv6 components of a node."""
     policies = Policies6(state)
-    replies = Replies6(state, policies)
+    prefixes = LinkPrefixes(state)
+    replies = Replies6(state, policies, prefixes)
     associations = Associations(
         state, authority, termination, admission, discovers, requests, ack_nak, release_decline, policies,
         PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
-        Holders(state),
+        Holders(state), prefixes,
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
-    return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes)
+    return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes, prefixes)

@@ -7,7 +7,7 @@ import math
 import selectors
 import socket
 import struct
-from collections.abc import Callable, Iterable, MutableMapping
+from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from functools import partial
 from typing import Final
 
@@ -30,11 +30,20 @@ from ..routes import ReversePathCheck
 from .advertisements import AdvertisementWatch
 from .backlog import Backlog
 from .frame_sources import FrameSources
+from .lifetimes import Ends, address_ends
 from .raw_sender import RawSender
 from .server_socket import ServerSocket, describe_error
 from .subnets import subnets_on
 
 _RELAYED: Final = bytes((RELAY_FORWARD,))
+_NO_PREFIX: Final = (
+    "this node has no preferred address in a /64 there, which the subnet ::/64 could follow; check the router's "
+    "prefix, and that this node takes an address from it"
+)
+_NO_SUCH_INTERFACE: Final = (
+    "the subnet ::/64 names it, but it is no client interface; if it has another name here, repeat that [[subnet]] "
+    "with that interface in this node's own file"
+)
 _UDP_HEADER: Final = struct.Struct("!HHHxx")
 
 
@@ -65,6 +74,7 @@ class Links6:
         self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
         self._intakes: dict[str, Intake[e.Dhcp6Received]] = {}
         self._watches: dict[str, AdvertisementWatch] = {}
+        self._ends: Ends = {}  # as of the latest refresh
         self._routed: RawSender | None = None
         self._faults: dict[str, str] = {}  # of the interfaces that are up, but not served
         self._expected: set[str] = set()  # where such a fault concerns the operator
@@ -72,8 +82,24 @@ class Links6:
     def status(self) -> Dhcp6Status:
         """Return the state of the interfaces."""
         down = {name: why for name, why in self._faults.items() if name in self._expected or not self._sockets}
+        down = dict(self._without_prefix()) | down
         unadvertised = {name: watch.fault for name, watch in self._watches.items() if watch.fault}
         return Dhcp6Status(tuple(sorted(self._sockets)), down, unadvertised)
+
+    def _without_prefix(self) -> Iterator[tuple[str, str]]:
+        """Yield the interfaces of the subnets ``::/64`` that have no prefix to follow, with the cause."""
+        policy = self._policy()
+        served = {each.interface for each in policy.subnets6 if not each.is_retired}
+        for follower in policy.followed6:
+            ports = [port.interface for name, port in self._sockets.items() if policy.follower(name) is follower]
+            if follower.interface and follower.interface not in self._states.by_name:
+                yield follower.interface, _NO_SUCH_INTERFACE
+            elif not any(each.name in served or self._has_written_subnet(each) for each in ports):
+                yield from [(each.name, _NO_PREFIX) for each in ports]
+
+    def _has_written_subnet(self, interface: Interface) -> bool:
+        policy = self._policy()
+        return any(not policy.subnets6[number].is_followed for number in subnets_on(policy, interface))
 
     def open_at_start(self, names: Iterable[str]) -> None:
         """Open the interfaces that are ready. Raises :class:`StartError`."""
@@ -88,6 +114,7 @@ class Links6:
     def announce(self, now: float) -> None:
         """Report the open interfaces to a new core."""
         self._reported.clear()
+        self._ends = address_ends(now)
         for port in self._sockets.values():
             self._report(port.interface, now)
 
@@ -174,6 +201,7 @@ class Links6:
             self._states.by_name.pop(name, None)
         self._faults.clear()
         self._expected.clear()
+        self._ends = address_ends(now)
         are_settled = [self._refresh(name, interface, now) for name, interface in interfaces.items()]
         return all(are_settled)
 
@@ -182,7 +210,8 @@ class Links6:
             self._take_down(name, now)
             self._states.note(name, interface_fault(interface))
             return False
-        has_subnet = bool(subnets_on(self._policy(), interface))
+        policy = self._policy()
+        has_subnet = bool(subnets_on(policy, interface) or (interface.ipv6 and policy.follower(name)))
         if has_subnet or interface.ipv4 is None:
             self._expected.add(name)
         if not _has_address(interface):  # netlink tells when it has one
@@ -232,7 +261,10 @@ class Links6:
     def _report(self, interface: Interface, now: float) -> None:
         link_local = int.from_bytes(interface.link_local or b"", "big")
         answers_at = name_server_addresses6(address for address, _ in interface.ipv6)
-        link = e.ClientLink6(interface.name, interface.mac or bytes(6), link_local, interface.ipv6, answers_at)
+        ends = [(address, *self._ends.get((interface.index, address), (now, now))) for address, _ in interface.ipv6]
+        lifetimes = tuple([(each[0], each[1], each[2]) for each in ends if each[1] < math.inf])
+        mac = interface.mac or bytes(6)
+        link = e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, lifetimes)
         if self._reported.get(link.name) != link:
             self._reported[link.name] = link
             self._feed(e.ClientLink6Up(link), now)

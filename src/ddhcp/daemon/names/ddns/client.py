@@ -99,9 +99,7 @@ class DnsClient:
 
     def _no_zone(self, name: dns.name.Name) -> NoZone:
         text = name.to_text(omit_final_dot=True)
-        alternative = (
-            "set ddns.reverse = false" if text.endswith((".in-addr.arpa", ".ip6.arpa")) else "correct the domain name"
-        )
+        alternative = "set ddns.reverse = false" if text.endswith(".in-addr.arpa") else "correct the domain name"
         return NoZone(f"{self._host} serves no zone for {text}; create the zone or {alternative}")
 
     def _query(self, name: dns.name.Name, rdtype: dns.rdatatype.RdataType) -> dns.message.Message:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from ....dhcp import FqdnPolicy
-from ..leases import FIRST_IPV6
+from ..leases import reach_of
 from ..table import MAX_NAMES, Name
 from .journal import Journal
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
@@ -163,12 +163,13 @@ class Reconciler:
                 self._by_name.setdefault(each.fqdn, set()).add(each)
 
     def _sibling(self, registration: Registration) -> Registration | None:
-        """Return the name's registration in the other address family, whose DHCID may be the one in DNS.
+        """Return a registration of the name with another reach, whose DHCID may be the one in DNS.
 
-        The name table gives a name to both families only for one host. A removal may also rely on an obsolete one.
+        The name table gives a name several addresses only for one host. A removal may rely on an obsolete one.
         """
-        is_ipv6 = registration.address >= FIRST_IPV6
-        others = [each for each in self._by_name.get(registration.fqdn, ()) if (each.address >= FIRST_IPV6) != is_ipv6]
+        reach = reach_of(registration.address)
+        others = [each for each in self._by_name.get(registration.fqdn, ()) if reach_of(each.address) != reach]
+        others.sort(key=lambda each: (each.client_id == registration.client_id, each))  # another DHCID tells more
         desired = next(filter(self._is_desired, others), None)
         return desired or (None if self._is_desired(registration) else min(others, default=None))
 

@@ -11,12 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from ipaddress import ip_address
 
 import dns.name
 import dns.rdata
 from dns.rdataclass import IN
 from dns.rdatatype import AAAA, CNAME, DHCID, PTR, A
 
+from ..leases import reach_of
 from .client import DnsClient
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
 
@@ -36,19 +38,27 @@ class DnsUpdates:
         if registration.forward:
             self._on_any_server(partial(self._add_forward, sibling=sibling), registration)
         if registration.reverse:
-            self._on_any_server(partial(self._add_reverse, is_dynamic=is_dynamic), registration)
+            self._in_reverse_zone(partial(self._add_reverse, is_dynamic=is_dynamic), registration)
 
     def remove(self, registration: Registration, *, sibling: Registration | None = None) -> None:
         """Remove those DNS records that still belong to the client."""
         if registration.forward:
             self._on_any_server(partial(self._remove_forward, sibling=sibling), registration)
         if registration.reverse:
-            self._on_any_server(_remove_reverse, registration)
+            self._in_reverse_zone(_remove_reverse, registration)
 
     def close(self) -> None:
         """Close the connections to the DNS servers until the next update."""
         for server in self._servers:
             server.close()
+
+    def _in_reverse_zone(self, step: Callable[[DnsClient, Registration], None], registration: Registration) -> None:
+        """Few sites have the zone of their provider's IPv6 prefix, so its absence is no fault."""
+        try:
+            self._on_any_server(step, registration)
+        except NoZone:
+            if registration.ip.version == 4:
+                raise
 
     def _on_any_server(self, step: Callable[[DnsClient, Registration], None], registration: Registration) -> None:
         errors: list[UpdateError] = []
@@ -72,12 +82,16 @@ class DnsUpdates:
             if server.commit(update):
                 return
             dhcid = _find_dhcid(server, name, registration, sibling)  # another node may just have added it
-        if server.lookup(name, address.rdtype) == [address]:
+        reach = reach_of(registration.address)
+        rivals = [x for x in server.lookup(name, address.rdtype) if reach_of(int(ip_address(x.to_text()))) == reach]
+        if rivals == [address]:
             return
         if dhcid is not None:  # RFC 4703 5.3.2
             update = server.new_update(name)
             update.present(name, dhcid)
-            update.replace(name, self._ttl_s, address)
+            for each in rivals:
+                update.delete(name, each)
+            update.add(name, self._ttl_s, address)
             if server.commit(update):
                 return
         raise Conflict(registration.fqdn)
@@ -90,6 +104,8 @@ class DnsUpdates:
         is_own = any(dhcid.to_digestable() in registration.dhcids() for dhcid in dhcids)
         if is_own and target in server.lookup(name, PTR):
             return
+        if registration.ip.version == 6:
+            server.require_primary(name)
         update = server.new_update(name)
         if dhcids:
             update.present(name, DHCID)

@@ -1,0 +1,34 @@
+"""Read the lifetimes of this host's IPv6 addresses over rtnetlink(7). They are those of the advertised prefixes."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import socket
+import struct
+from typing import Final
+
+from ..interfaces import NetlinkClient, read_attributes
+
+_RTM_NEWADDR, _RTM_GETADDR = 20, 22
+_NLM_F_DUMP: Final = 0x300
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO = 1, 2, 6
+_ADDRESS_INFO: Final = struct.Struct("=B3xi")  # of ifaddrmsg: family, index
+_CACHE_INFO: Final = struct.Struct("=II")  # of ifa_cacheinfo: the seconds for which it stays preferred, and valid
+_FOREVER: Final = 0xFFFFFFFF
+
+Ends = dict[tuple[int, int], tuple[float, float]]
+
+
+def address_ends(now: float) -> Ends:
+    """Return until when each address is preferred and valid, by interface index and address. Raises OSError."""
+    with contextlib.closing(NetlinkClient()) as kernel:
+        answer = kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_INET6, 0))
+    found: Ends = {}
+    for body in (body for kind, body in answer if kind == _RTM_NEWADDR):
+        attributes = dict(read_attributes(body, _ADDRESS_INFO.size))
+        address = int.from_bytes(attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS], "big")
+        lifetimes = _CACHE_INFO.unpack_from(attributes.get(_IFA_CACHEINFO, b"\xff" * _CACHE_INFO.size))
+        preferred_until, valid_until = (math.inf if each == _FOREVER else now + each for each in lifetimes)
+        found[_ADDRESS_INFO.unpack_from(body)[1], address] = preferred_until, valid_until
+    return found
