@@ -55,6 +55,7 @@ def test_bad_rows_are_named(text: str, message: str) -> None:
         (f"Nazwa;MAC;IP;Empty\nprinter;{MAC};{ADDRESS};", ["Nazwa"]),
         (f"mac,ip,ip,name,Device\n{MAC},{ADDRESS},10.0.0.1,a,b,c", ["ip", "Device", "column 6"]),
         (f"{MAC},{ADDRESS}\n02:00:5e:10:00:02,10.0.0.2,printer", ["column 3"]),
+        (f"mac,ip,Subnet\n{MAC},{ADDRESS},255.255.255.0", ["Subnet"]),
         (f"mac,ip,name\n{MAC},{ADDRESS},printer", []),
     ],
 )
@@ -62,7 +63,9 @@ def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> N
     assert read_reservations(text.encode(), "f.csv").ignored_columns == ignored
 
 
-@pytest.mark.parametrize("name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b"])
+@pytest.mark.parametrize(
+    "name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b", "a\u200db"]
+)
 def test_an_exported_name_that_is_no_host_name_returns_as_the_label(name: str) -> None:
     file = io.StringIO()
     write_leases(file, [{"address": ADDRESS, "mac": MAC, "hostname": name, "state": "leased", "expires_in_s": 9}])

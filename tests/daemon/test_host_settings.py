@@ -88,6 +88,9 @@ def test_omitted_settings_stay_and_empty_ones_go(cluster):
         ({"address": "10.0.3.9", "subnet": LAB}, "not in the subnet"),
         ({"name": "a", "subnet": "lab"}, "must be a network"),
         ({"name": "a", "subnet": "10.9.9.0/24"}, "10.9.9.0/24"),
+        ({"name": "a", "subnet": "2001:db8:9::/64"}, "no subnet"),
+        ({"address": "10.0.3.9", "subnet": "10.0.3.0/24"}, "no subnet"),
+        ({"options": {"domain-name": "\ud800"}}, "UTF-8"),
         ({"label": "a\x1b[2J"}, "control characters"),
         ({"label": "x" * 65}, "64 characters"),
     ],
@@ -137,6 +140,13 @@ def test_a_label_reserves_nothing_and_follows_the_device_into_its_reservation(cl
     assert [cluster.run(2, "explain", subject=each)["mac"] for each in ("tv", "Living room TV")] == [PRINTER] * 2
     cluster.api("PUT", HOST, {"label": ""})
     assert hosts(cluster, "hostname", "label") == [("tv", None)]
+
+
+def test_a_dhcpv6_host_is_found_by_label_and_by_name(cluster):
+    duid = "00:03:00:01:02:00:00:00:00:09"
+    body = {"address": "2001:db8:1::7", "subnet": "2001:db8:1::/64", "name": "gw", "label": "Hall router"}
+    cluster.api("PUT", f"/hosts/{duid}", body)
+    assert [cluster.run(1, "explain", subject=each)["duid"] for each in ("gw", "hall router")] == [duid] * 2
 
 
 @pytest.mark.parametrize("config", [CONFIG, replace(KEYED, keys=KeyRing(KEY, (KEY,), is_mixed=True))])

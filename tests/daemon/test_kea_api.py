@@ -225,6 +225,9 @@ def test_a_list_without_one_nodes_leases_is_an_error(kea):
     assert "incomplete" in kea.ask("lease4-get", {"ip-address": "10.0.7.250"}, result=1)
     assert kea.ask("lease4-get", {"ip-address": address})["hw-address"] == PRINTER
     assert kea.ask("statistic-get-all")
+    for peer in kea.hosts[1:]:
+        kea.api("POST", f"/peers/{peer.node.config.name}/down")
+    assert [each["ip-address"] for each in kea.ask("lease4-get-all")["leases"]] == [address]
 
 
 VALUES = st.recursive(

@@ -43,7 +43,7 @@ def _settings(options: argparse.Namespace) -> Object:
 
 def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     """List, import, add or remove reservations, or exclude an address from allocation."""
-    has_details = options.address is not None or bool(_settings(options))
+    has_details = options.address is not None or options.subnet is not None or bool(_settings(options))
     if options.dry_run and options.file is None and options.subject is None:
         raise CtlError("--dry-run needs a client, or --import FILE")
     if options.subject is None:

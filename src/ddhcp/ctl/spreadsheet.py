@@ -52,6 +52,7 @@ _ENDED = ("released", "expired", "kept")  # states in an export of leases
 _LEASE_HEADINGS = ("address", "mac", "name", "state", "node", "vendor", "expires")
 _UNUSED = ("declined", "offered")
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
+_JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # A program that splits at another delimiter than ours starts a new cell there.
 _FORMULA = re.compile(f'(^|[{_DELIMITERS}])(?=[\\s"]*[{re.escape(_FORMULA_START)}])')
@@ -79,6 +80,8 @@ def read_reservations(data: bytes, source: str) -> Sheet:
     """Parse CSV rows of MAC address, IP address, name and more. Raises :class:`CtlError` naming the bad rows."""
     layout, rows = _find_table(_text(data, source), source)
     columns = layout.columns
+    if (at := columns.get("subnet")) is not None and not any("/" in "".join(cells[at : at + 1]) for _, cells in rows):
+        del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
     hosts, errors = [], []
     first_use: dict[str, int] = {}
     for number, cells in _current(layout, rows):
@@ -216,8 +219,6 @@ def _host(fields: Mapping[str, str]) -> dict[str, Any]:
     host: dict[str, Any] = {each: fields[each] for each in _DETAILS if fields.get(each)}
     if not _HOST_NAME.fullmatch(name):
         host, name = {"label": name[:_MAX_LABEL]} | host, ""
-    if "/" not in host.get("subnet", "/"):  # many spreadsheets have a mask or a VLAN's name there
-        del host["subnet"]
     if "classes" in host:
         host["classes"] = [each.strip() for each in re.split("[,;]", host["classes"]) if each.strip()]
     if options := {key.removeprefix(_OPTION): x for key, x in fields.items() if x and key.startswith(_OPTION)}:
@@ -277,7 +278,7 @@ def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]
 
 
 def _escape_formula(text: str) -> str:
-    escaped = _FORMULA.sub(r"\1'", "".join(char if char.isprintable() else "?" for char in text))
+    escaped = _FORMULA.sub(r"\1'", "".join(char if char.isprintable() or char in _JOINERS else "?" for char in text))
     return "'" + escaped if text.startswith("'") else escaped
 
 

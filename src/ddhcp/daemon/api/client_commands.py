@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from typing import Final
 
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
@@ -126,13 +126,10 @@ class ClientCommands:
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
         host = host_argument(arguments)
-        address, subnet = host.address, host.subnet
-        if isinstance(subnet, IPv4Network) and not isinstance(address, IPv4Address):
-            known = self._node.subnets.network_at(Address(int(subnet.network_address)))
-            if str(known) != str(subnet):
-                raise RequestError(f"{subnet} is no subnet of this swarm; see: ddhcpctl subnets")
-        if isinstance(address, IPv4Address):
-            require_reservable(self._node, address)
+        if host.subnet is not None and not self._hosts.is_subnet(host.subnet):
+            raise RequestError(f"{host.subnet} is no subnet of this swarm; see: ddhcpctl subnets")
+        if isinstance(host.address, IPv4Address):
+            require_reservable(self._node, host.address)
         return host
 
     def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from ipaddress import IPv4Address, IPv6Network, ip_network
 from typing import Final
 
@@ -41,7 +42,10 @@ def _values(arguments: Arguments) -> dict[str, object]:
             continue
         try:
             if value not in _EMPTY:
+                json.dumps(value, ensure_ascii=False).encode()  # a backup could not hold a lone surrogate
                 setting.kind.read(value)
+        except UnicodeEncodeError:
+            raise RequestError(f"{setting.name} is not valid UTF-8 text") from None
         except BadValue as error:
             raise RequestError(f"{'.'.join(map(str, (setting.name, *error.path)))}: {error}") from None
         values[setting.name] = value

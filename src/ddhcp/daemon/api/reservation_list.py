@@ -17,6 +17,7 @@ from ...settings import dhcp
 from ...settings.addresses import read_ipv4, read_mac
 from ..logs.recent import RecentEvents
 from ..shared_config import labels
+from ..shared_config.edits import Network
 from ..shared_config.entries import DENY, RESERVATION, reserved_address
 from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
@@ -66,6 +67,14 @@ class ReservationList:
     def _subnets(self, address: int | None, only: Iterable[object]) -> list[str]:
         network = None if address is None else self._node.subnets.network_at(Address(address))
         return list(map(str, only if network is None else (network,)))
+
+    def is_subnet(self, network: Network) -> bool:
+        """Return whether a network is exactly that of a subnet."""
+        if network.version == 6:
+            return any(str(each.network) == str(network) for each in self._node.config.policy.subnets6)
+        subnets = self._node.subnets
+        likely = subnets.network_at(Address(int(network.network_address)))
+        return str(likely) == str(network) or str(network) in map(str, subnets.networks())
 
     def label_of(self, mac: bytes) -> str | None:
         """Return the label of a device."""

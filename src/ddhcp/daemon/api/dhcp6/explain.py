@@ -136,7 +136,8 @@ class Explainer:
         """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""
         wanted = name.strip().lower()
         for host in self._node.reservations():
-            if host.name.lower() == wanted and host.address is None and (host.duids or _reserved(host)):
+            is_called = wanted in (host.name.lower(), host.hostname.decode(errors="replace").lower())
+            if wanted and is_called and host.address is None and (host.duids or _reserved(host)):
                 return self.client(host.duids[0]) if host.duids else self.address(_reserved(host)[0])
         unserved = map(self._slots.client, self._node.decisions.called(wanted.encode(errors="replace")))
         duids = sorted({client.duid for client in unserved if client is not None and client.duid})
