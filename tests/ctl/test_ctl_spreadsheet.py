@@ -63,9 +63,7 @@ def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> N
     assert read_reservations(text.encode(), "f.csv").ignored_columns == ignored
 
 
-@pytest.mark.parametrize(
-    "name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b", "a\u200db"]
-)
+@pytest.mark.parametrize("name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b"])
 def test_an_exported_name_that_is_no_host_name_returns_as_the_label(name: str) -> None:
     file = io.StringIO()
     write_leases(file, [{"address": ADDRESS, "mac": MAC, "hostname": name, "state": "leased", "expires_in_s": 9}])
@@ -79,6 +77,12 @@ def test_an_export_of_leases_gives_each_device_its_present_address() -> None:
     write_leases(file, ({"address": f"10.0.0.{n}", "mac": x, "state": y, "expires_in_s": 0} for n, x, y in leases))
     hosts = read_reservations(file.getvalue().encode(), "f.csv").hosts
     assert [(host["mac"], host["address"]) for host in hosts] == [(MAC, "10.0.0.2"), (other, "10.0.0.4")]
+
+
+def test_an_export_keeps_joiners_but_no_control_characters() -> None:
+    file = io.StringIO()
+    write(file, ("label",), [("a\u200cb\x1b",)])
+    assert file.getvalue().split() == ["label", "a\u200cb?"]
 
 
 def test_too_many_rows_are_refused_before_they_are_checked() -> None:

@@ -72,7 +72,7 @@ def test_every_node_lists_the_clients_of_all_nodes(cluster: VirtualCluster) -> N
         assert [found[name]["address"] for name in ("phone", "printer", "tv")] == addresses
         assert [found[name]["node"] for name in ("phone", "printer", "tv")] == list(NAMES)
         assert answer["nodes"] == {
-            "asked": 2, "waiting": 0, "missing": [], "missing_left_out": 0, "too_many_clients": False,
+            "asked": 2, "waiting": 0, "missing": [], "missing_left_out": 0, "taken_over": 0, "too_many_clients": False,
         }  # fmt: skip
 
 

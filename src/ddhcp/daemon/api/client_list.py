@@ -91,7 +91,7 @@ class ClientList:
             **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": cursor_text(min(ends, default=None)),
-            "nodes": self._nodes(),
+            "nodes": self._nodes(now),
         }
 
     def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
@@ -145,10 +145,12 @@ class ClientList:
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
 
-    def _nodes(self) -> Row:
+    def _nodes(self, now: float) -> Row:
         """Summarise the lease query: peers asked, pending and unresponsive."""
         found, name_of = self._lease_query.result, self._node.inspect.name_of
         missing = found.missing if found is not None else {}
+        silent = {address for address, why in missing.items() if why == "silent"}
+        awaited = {x.address for x in self._node.inspect.known_peers(now) if x.state != "down"} if silent else set()
         return {
             "asked": self._lease_query.nodes,
             "waiting": self._lease_query.waiting,
@@ -157,6 +159,7 @@ class ClientList:
                 for address, why in list(missing.items())[:MAX_NAMED]
             ],
             "missing_left_out": max(0, len(missing) - MAX_NAMED),
+            "taken_over": len(silent - awaited),
             "too_many_clients": found is not None and found.is_truncated,
         }
 

@@ -35,14 +35,12 @@ async def collect(queries: Queries) -> Object:
     return nodes
 
 
-async def _require_complete(queries: Queries, nodes: Object) -> None:
+def _require_complete(nodes: Object) -> None:
     if nodes["too_many_clients"]:
         raise Incomplete("the list of leases is incomplete: the other nodes have more than this one collects")
     if nodes["waiting"]:
         raise Incomplete("the list of leases is incomplete: other nodes are still sending theirs; try again")
-    peers = (await queries.command("status"))["redundancy"]["peers"] if nodes["missing"] else ()
-    taken_over = {peer["address"] for peer in peers if peer["state"] == "down"}
-    if missing := [each for each in nodes["missing"] if each["address"] not in taken_over]:
+    if len(missing := nodes["missing"]) + nodes["missing_left_out"] > nodes["taken_over"]:
         names = ", ".join(f"{each['name'] or each['address']} ({each['why']})" for each in missing[:5])
         raise Incomplete(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")
 
@@ -77,7 +75,7 @@ async def _find(
             if row["state"] in STATES and wanted(lease := _lease(row, subnets, now)):
                 found.append(lease)
         if not (found and is_lookup):
-            await _require_complete(queries, nodes)
+            _require_complete(nodes)
         return {"leases": found}
 
     return list((await queries.scan(scan()))["leases"]) if first <= last else []
