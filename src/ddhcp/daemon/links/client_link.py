@@ -40,13 +40,14 @@ _BROADCAST: Final = b"\xff\xff\xff\xff"
 _NO_MAC: Final = bytes(6)
 _FRESH_S: Final = 0.05  # shorter queueing delays are ignored
 BATCH: Final = 64  # datagrams read per socket and loop iteration; they share one commit
+MAX_UNICAST_SOCKETS: Final = 4  # per interface; each costs a system call per batch
 MAX_DHCP_BYTES: Final = 4096  # longer datagrams are dropped
 
 
 class ClientSockets:
     """The UDP and raw sockets of one client interface. Raises OSError if they cannot be opened.
 
-    ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``.
+    ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``. ``descriptors``: the sockets to watch.
     """
 
     def __init__(self, interface: Interface) -> None:
@@ -54,13 +55,9 @@ class ClientSockets:
         self.oversized = 0
         self._ip_id = 0
         self._source: int | None = None
-        self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self._unicast: dict[int, socket.socket] = {}
+        self.udp = _udp_socket(interface)
         try:
-            self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
-            self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-            enlarge_buffer(self.udp)
-            self.udp.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
-            enable_timestamps(self.udp)
             self.shares_port = bind_server_port(self.udp, constants.SERVER_PORT)
             # Protocol 0: this socket only sends, so the kernel queues nothing for it.
             self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
@@ -72,7 +69,8 @@ class ClientSockets:
         except OSError:
             self.close()
             raise
-        self._udp_descriptor = self.udp.fileno()
+        self.descriptors: list[int] = []
+        self.follow_addresses()
         self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _NAME.size, _CONTROL_BYTES)
         self._frames = SendQueue(self.raw, BATCH, MAX_REPLY_BYTES)
         self._replies = SendQueue(
@@ -83,11 +81,32 @@ class ClientSockets:
         """Return this interface's name, addresses and MTU as a ``ClientLink``. Requires an IPv4 address."""
         return client_link(self.interface)
 
+    def follow_addresses(self) -> None:
+        """Bind a socket to each of the interface's addresses. The old ``descriptors`` must no longer be watched.
+
+        Of two sockets on the wildcard address, the one bound last would get the unicasts of relay agents and renewing
+        clients, such as that of a dnsmasq that has restarted. A socket on the exact address takes precedence.
+        """
+        own = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
+        wanted = [] if self.interface.is_borrowed else own[:MAX_UNICAST_SOCKETS]
+        for address in self._unicast.keys() - set(wanted):
+            self._unicast.pop(address).close()
+        for address in set(wanted) - self._unicast.keys():
+            with contextlib.suppress(OSError):  # the wildcard socket still receives
+                self._unicast[address] = _unicast_socket(self.interface, address)
+        self.descriptors = [each.fileno() for each in (*self._unicast.values(), self.udp)]
+
     def receive(self) -> list[DhcpReceived]:
-        """Read up to ``BATCH`` pending datagrams. Raises OSError."""
+        """Read up to ``BATCH`` pending datagrams from each socket. Raises OSError."""
+        events: list[DhcpReceived] = []
+        for descriptor in self.descriptors:
+            events += self._receive_from(descriptor)
+        return events
+
+    def _receive_from(self, descriptor: int) -> list[DhcpReceived]:
         slots, name = self._incoming, self.interface.name
         try:
-            received = slots.receive(self._udp_descriptor)
+            received = slots.receive(descriptor)
         except ConnectionRefusedError:  # ICMP port unreachable for an earlier reply
             return []
         if not received:
@@ -153,8 +172,33 @@ class ClientSockets:
 
     def close(self) -> None:
         """Close the client interface's sockets."""
-        self.udp.close()
-        self.raw.close()
+        for each in (self.udp, self.raw, *self._unicast.values()):
+            each.close()
+
+
+def _udp_socket(interface: Interface) -> socket.socket:
+    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+        enlarge_buffer(sock)
+        sock.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+        enable_timestamps(sock)
+    except OSError:
+        sock.close()
+        raise
+    return sock
+
+
+def _unicast_socket(interface: Interface, address: int) -> socket.socket:
+    sock = _udp_socket(interface)
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind((socket.inet_ntoa(address.to_bytes(4, "big")), constants.SERVER_PORT))
+    except OSError:
+        sock.close()
+        raise
+    return sock
 
 
 def enlarge_buffer(sock: socket.socket) -> None:

@@ -19,7 +19,7 @@ class Receiver(Protocol[E]):
     oversized: int
 
     def receive(self) -> list[E]:
-        """Read up to ``BATCH`` pending datagrams. Raises OSError."""
+        """Read up to ``BATCH`` pending datagrams from each of its sockets. Raises OSError."""
 
 
 class PriorityQueues(Protocol[E]):
@@ -51,7 +51,7 @@ class Intake(Generic[E]):
     def take(self, now: float) -> list[E]:
         """Return the messages to handle next."""
         events = self._receive()
-        if len(events) == BATCH or self.has_backlog:
+        if len(events) >= BATCH or self.has_backlog:
             events = self._prioritize(events, now)
         return events
 
@@ -72,10 +72,10 @@ class Intake(Generic[E]):
         queues = self._queues
         queues.put(events, now)
         until = boot_time() + READ_FOR_S
-        while len(events) == BATCH and boot_time() < until:
+        while len(events) >= BATCH and boot_time() < until:
             events = self._receive()
             queues.put(events, now)
-        events = queues.take(now, is_flooded=len(events) == BATCH)
+        events = queues.take(now, is_flooded=len(events) >= BATCH)
         self._counters["daemon.crowded_out"] += queues.dropped
         queues.dropped = 0
         self.has_backlog = len(queues) > 0

@@ -142,7 +142,15 @@ class Links:
         self._intakes[sockets.interface.name] = Intake(sockets, ReceiveQueue(self._is_known), self._counters)
         if sockets.shares_port:
             self._log.write(logging.WARNING, "dhcp-port-shared", {"interface": sockets.interface.name})
-        self._watch(sockets.udp.fileno(), partial(self._on_dhcp, sockets))
+        self._watch_client(sockets)
+
+    def _watch_client(self, sockets: ClientSockets) -> None:
+        for descriptor in sockets.descriptors:
+            self._watch(descriptor, partial(self._on_dhcp, sockets))
+
+    def _unwatch_client(self, sockets: ClientSockets) -> None:
+        for descriptor in sockets.descriptors:
+            self._unwatch(descriptor)
 
     def serve(self, names: Iterable[str], now: float) -> None:
         """Replace the set of client interfaces."""
@@ -371,7 +379,11 @@ class Links:
                 self._states.note(name, fault)
             return is_ipv6_only
         if sockets is not None and sockets.interface.index == interface.index:
-            sockets.interface = interface
+            if sockets.interface != interface:
+                self._unwatch_client(sockets)
+                sockets.interface = interface
+                sockets.follow_addresses()
+                self._watch_client(sockets)
             self._report_client(sockets, now)
             return True
         if sockets is not None:
@@ -401,7 +413,7 @@ class Links:
     def _close_client(self, sockets: ClientSockets) -> None:
         self._reported.pop(sockets.interface.name, None)
         self._close_prober(sockets.interface.name)
-        self._unwatch(sockets.udp.fileno())
+        self._unwatch_client(sockets)
         sockets.close()
         del self._clients[sockets.interface.name]
         del self._intakes[sockets.interface.name]

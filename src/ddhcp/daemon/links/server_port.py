@@ -1,7 +1,7 @@
 """Bind a server's UDP port on one interface, beside a DHCP server for other interfaces.
 
 dnsmasq binds the port on all interfaces, whichever it serves, and with ``bind-dynamic`` or ``bind-interfaces`` allows
-sharing it. The kernel then delivers unicasts to the socket that is bound to the receiving interface.
+sharing it. As a PXE proxy, dnsmasq may also share the port on the same interface, since both receive broadcasts.
 """
 
 from __future__ import annotations
@@ -9,17 +9,21 @@ from __future__ import annotations
 import errno
 import socket
 
+_PXE_PORT = 4011  # of a PXE proxy's boot server
+_NAME_BYTES = 16  # IFNAMSIZ
+
 
 def bind_server_port(sock: socket.socket, port: int) -> bool:
-    """Bind a socket that has SO_BINDTODEVICE set. Return whether another program holds the port on all interfaces.
+    """Bind a socket that has SO_BINDTODEVICE set. Return whether another program holds the port too.
 
-    Raises OSError if that program does not share the port, or if one holds it on this very interface.
+    Raises OSError if that program does not share the port, or if a server that is no PXE proxy holds it on this
+    very interface.
     """
     is_shared = False
     try:
         sock.bind(("", port))
     except OSError as error:
-        if error.errno != errno.EADDRINUSE or not _is_held_on_all_interfaces(sock.family, port):
+        if error.errno != errno.EADDRINUSE or not _may_share(sock, port):
             raise
         is_shared = True
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # also after the bind: dnsmasq may start later
@@ -28,10 +32,15 @@ def bind_server_port(sock: socket.socket, port: int) -> bool:
     return is_shared
 
 
-def _is_held_on_all_interfaces(family: int, port: int) -> bool:
-    """Test whether a UDP port is taken on the loopback interface, which no server binds on its own."""
+def _may_share(sock: socket.socket, port: int) -> bool:
+    """Test whether a port's holder has it on all interfaces, or is a PXE proxy. No server binds only the loopback."""
+    device = sock.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, _NAME_BYTES)
+    return _is_taken(sock.family, b"lo", port) or _is_taken(sock.family, device, _PXE_PORT)
+
+
+def _is_taken(family: int, device: bytes, port: int) -> bool:
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, device)
         try:
             probe.bind(("", port))
         except OSError as error:
