@@ -49,7 +49,7 @@ class Imported6(Imported):
         own = [IPv6Interface(each.split()[1]) for each in addresses if each.startswith("eth0 ") and ":" in each]
         self._own = tuple((int(each.ip), each.network.prefixlen) for each in own if not each.is_link_local)
         if leases := self.model.dhcp6.leases:
-            report(self.model, self.config.policy.slots, NOW)
+            report(self.model, self.config, NOW)
             self.notes = [note.text for note in self.model.notes]
             _, self.counts = import_leases(self.model.leases.values(), leases.values(), self.config, directory / "db")
             store = SqliteStore(directory / "db", self.config.pool)

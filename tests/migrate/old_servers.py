@@ -28,7 +28,7 @@ class Lab(ServerLab):
 
             timeout_s: float = PATIENCE_S
             for xid, probe in enumerate(probes, 1):
-                sockets[probe.interface].send(self._frame(probe, xid))
+                sockets[probe.interface].send(self.frame(probe, xid))
                 while expected[xid - 1] and xid not in replies:
                     if not receive(timeout_s):
                         timeout_s = QUIET_S  # the comparison has failed already
@@ -37,7 +37,7 @@ class Lab(ServerLab):
                 pass
         return [replies.get(xid) for xid in range(1, len(probes) + 1)]
 
-    def _frame(self, probe: Probe, xid: int) -> bytes:
+    def frame(self, probe: Probe, xid: int) -> bytes:
         request = probe.message(xid)
         if request.giaddr:
             server = int(self.links[probe.interface].ip)

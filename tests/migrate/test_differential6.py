@@ -66,7 +66,8 @@ def kea(directory: Path) -> str:
     }  # fmt: skip
     far = {"subnet": "2001:db8:2::/64", "pools": [{"pool": "2001:db8:2::1 - 2001:db8:2:0:ffff::"}], "renew-timer": 900}
     server = {
-        "interfaces-config": {"interfaces": ["eth0"]}, "server-id": {"type": "LLT", "persist": False},
+        "interfaces-config": {"interfaces": ["eth0"]}, 
+        "server-id": {"type": "LLT", "time": 1234, "identifier": "02005e000053", "persist": False},
         "lease-database": {"type": "memfile", "name": str(directory / "leases"), "lfc-interval": 0},
         "valid-lifetime": 8000, "preferred-lifetime": 6000, "subnet6": [near, far | data(bootfile_url="tftp://b/")],
         "client-classes": [
@@ -140,7 +141,7 @@ def test_clients_keep_what_they_had(lab: ServerLab, tmp_path: Path, server: str)
     result = Imported6(tmp_path, {"old.conf": text, "leases": leases.read_text()}, LAN, LAN6)
     for client, had in zip(everyone, held, strict=True):
         before, client.lan = described(client.reply), result
-        assert client.renew() == []
+        assert client.renew() == had, "the server keeps its DUID"
         assert client.boot() == client.rebind() == had
         after = described(client.reply)
         if server == "dnsmasq":  # its T2 is 7/8 of the lifetime, and ddhcp's 4/5

@@ -451,7 +451,7 @@ config subscrid
 """
     network = "config interface 'lan'\n\toption device 'br-lan'\n\tlist ipaddr '192.168.1.1/24'\n"
     found, notes = imported(tmp_path, {"dhcp": dhcp, "network": network})
-    assert notes == ["dhcp-subscrid=set:x,y: ddhcp has no equivalent"]
+    assert notes == []
     assert found["subnet"][0]["ranges"] == ["192.168.1.100-192.168.1.149"]
     assert found["dhcp"] == {
         "authoritative": False,

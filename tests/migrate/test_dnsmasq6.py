@@ -29,7 +29,7 @@ def radvd(result: Imported6) -> str:
         ("2001:db8:1::7,2001:db8:1::7", 86400, ""),
         ("tag:eth0,set:lan,2001:db8:1::7, 2001:db8:1::7, 64, 12h", 43200, ""),
         ("::7,::7,constructor:eth0,slaac,600", 600, "ManagedFlag on; AdvOtherConfigFlag on; prefix 2001:db8:1::/64 {"),
-        ("::7,::7,constructor:eth*,off-link,1m\nenable-ra", 120, "{ AdvAutonomous off; AdvOnLink off; }; RDNSS"),
+        ("::7,::7,constructor:eth*,off-link,1m\nenable-ra", 120, "AdvOnLink off; AdvValidLifetime 1800;"),
         ("2001:db8:1::,ra-stateless", 0, "AdvSendAdvert on; AdvOtherConfigFlag on; prefix 2001:db8:1::/64 { };"),
         ("2001:db8:1::,static", 0, ""),
         ("::,static", 0, ""),
@@ -64,7 +64,7 @@ def test_a_range_for_advertisements_alone_stays_with_dnsmasq(tmp_path: Path) -> 
         (f"dhcp-host={MAC},[2001:db8:1::10/126]", "only the first address"),
         ("dhcp-match=set:a,option6:38,x", "cannot test this DHCPv6 option"),
         ("dhcp-option=tag:nobody,option6:dns-server,[::]", "nothing sets this tag"),
-        ("ra-param=eth0,60", "radvd.conf"),
+        ("enable-ra\nra-param=eth0,mtu:wan9,60", "set AdvLinkMTU in radvd.conf"),
         (RANGE4, "rapid-commit is now false"),
     ],
 )
@@ -145,7 +145,7 @@ def test_pihole_names_itself_as_dns_server(tmp_path: Path) -> None:
     assert "RDNSS 2001:db8:1::1" in radvd(result)
 
 
-@pytest.mark.parametrize("options", ["option ra server", "option dhcpv6 server"])
+@pytest.mark.parametrize("options", ["option ra server", "option dhcpv6 relay"])
 def test_openwrt_keeps_ipv6_with_odhcpd(tmp_path: Path, options: str) -> None:
     text = f"config dhcp lan\noption interface lan\n{options}\n"
     result = Imported6(tmp_path, {"dhcp": text}, "br-lan 10.1.0.1/24", "br-lan 2001:db8:1::1/64")

@@ -50,9 +50,10 @@ def test_notes_are_grouped_and_ordered_by_severity(tmp_path: Path) -> None:
     ("text", "line"),
     [
         (DNSMASQ % "port=0\nenable-tftp\ndhcp-range=::1,::9", "old.conf:1: dhcp-range=10.1.0.10,10.1.0.99\n\n"),
-        (DNSMASQ % "domain=home.example", 'domain = "home.example"\n#   listen = "10.1.0.1:1053"'),
-        (DNSMASQ % "domain=home.example", "server=/home.example/10.1.0.1#1053\n#   server=/0.1.10.in-addr.arpa/"),
-        (PIHOLE % "", "true,10.1.0.0/24,10.1.0.1#1053,lan"),
+        (DNSMASQ % "domain=home.example", '/names/hosts"\n#   domain = "home.example"'),
+        (DNSMASQ % "domain=home.example", "hostsdir=/run/ddhcp/names"),
+        (PIHOLE % "", "misc.dnsmasq_lines:\n#   hostsdir="),
+        (OPENWRT % "", "addnmount=/tmp/hosts"),
         (OPENWRT % "", "uci set dhcp.lan.dhcpv4=disabled"),
         (PIHOLE % "", "pihole-FTL --config dhcp.active false"),
         (ISC % 'failover peer "x" { primary; }', "second server"),
@@ -144,3 +145,17 @@ def test_kea_leases_saved_by_a_spreadsheet(tmp_path: Path, delimiter: str) -> No
     assert not model.notes
     with pytest.raises(ImportFailed, match="csv:3: a spreadsheet has rounded expire"):
         read_model(tmp_path, {"leases.csv": text % "1.8E+09"})
+
+
+def test_every_name_that_changes_is_reported(tmp_path: Path) -> None:
+    hosts = "dhcp-host=02:00:5e:00:00:01,my_pc\ndhcp-host=02:00:5e:00:00:02,router\ndhcp-host=02:00:5e:00:00:03,NAS"
+    names = ("gateway", "tv_2", "Ann", "*")
+    leases = "".join(f"0 02:00:5e:00:01:0{n} 10.1.0.2{n} {name} *\n" for n, name in enumerate(names))
+    notes = Imported(tmp_path, {"old.conf": DNSMASQ % hosts, "leases": leases}, LAN).notes
+    assert [note.partition(":")[0] for note in notes] == ["gateway", "tv_2 becomes tv-2", "my_pc becomes my-pc"]
+
+
+def test_a_subnet_whose_names_move_to_another_domain_is_reported(tmp_path: Path) -> None:
+    text = "domain=home.example\ndhcp-range=set:b,10.2.0.10,10.2.0.99\ndhcp-option=tag:b,15,guests.example"
+    (note,) = Imported(tmp_path, {"old.conf": DNSMASQ % text}, LAN, "eth1 10.2.0.1/24").notes
+    assert note.startswith("10.2.0.0/24: the hosts of this subnet are now NAME.guests.example")

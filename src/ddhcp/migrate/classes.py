@@ -8,8 +8,11 @@ from ..core import policy
 from ..settings.dhcp import MAX_NAMES
 from .conditions import (
     ALWAYS,
+    CIRCUIT_ID,
     KNOWN,
+    MAC,
     NEVER,
+    REMOTE_ID,
     Atom,
     Compound,
     Condition,
@@ -125,7 +128,7 @@ class Classes:
         if isinstance(condition, Compound):
             return f" {condition.operator} ".join(map(self._label, condition.parts[:_MAX_NAME]))
         text = condition.value.decode("latin-1")
-        if text and text.isascii() and text.isprintable():
+        if text.strip() and text.isascii() and text.isprintable():
             return text
         name = option_key(condition.field) if isinstance(condition.field, int) else condition.field
         return f"{name} {condition.value.hex(':')}".strip()
@@ -141,7 +144,7 @@ class Classes:
 
 
 def _is_comparison(atom: Atom) -> bool:
-    return atom.test in (Test.EQUALS, Test.STARTS, Test.CONTAINS)
+    return atom.test in (Test.EQUALS, Test.STARTS, Test.CONTAINS, Test.ENDS)
 
 
 def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
@@ -155,9 +158,11 @@ def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
 def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
     """Return the class key and values that match one request field, and whether the key belongs in ``sends``."""
     field = atoms[0].field
-    if isinstance(field, str):
-        return field, [each.value.hex(":") for each in atoms], False
-    texts = [each.value.decode("latin-1") for each in atoms if each.test is Test.STARTS and each.value]
-    if field == VENDOR_CLASS and len(texts) == len(atoms) and all(x.isascii() and x.isprintable() for x in texts):
+    if field in (MAC, CIRCUIT_ID, REMOTE_ID):
+        is_plain = [field == MAC or (each.test is Test.EQUALS and not each.offset) for each in atoms]
+        values = [x.value.hex(":") if plain else match_value(x) for x, plain in zip(atoms, is_plain, strict=True)]
+        return str(field), values, False
+    texts = [each.value.decode("latin-1") for each in atoms if each == Atom(Test.STARTS, field, each.value)]
+    if field == VENDOR_CLASS and len(texts) == len(atoms) and all(x and x.isascii() and x.isprintable() for x in texts):
         return "vendor-class", list(texts), False
-    return option_key(field), [match_value(field, each.value, each.test) for each in atoms], True
+    return option_key(field) if isinstance(field, int) else field, list(map(match_value, atoms)), True

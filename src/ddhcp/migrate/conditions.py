@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
+from ..settings.option_match import option_place
+
 MAX_SIZE = 100_000  # atoms in one condition; classes that refer to each other can double it per line
 MAX_DEPTH = 60  # nested operators
 
@@ -17,6 +19,7 @@ class Test(enum.Enum):
     EQUALS = enum.auto()
     STARTS = enum.auto()
     CONTAINS = enum.auto()
+    ENDS = enum.auto()
     KNOWN = enum.auto()  # the client has a reservation that applies in its subnet
     DECLARED = enum.auto()  # the client has a reservation in any subnet
     TAG = enum.auto()  # the reservation that applies has the tag ``field``
@@ -25,18 +28,31 @@ class Test(enum.Enum):
 
 
 MAC, CIRCUIT_ID, REMOTE_ID = "mac-prefix", "circuit-id", "remote-id"
+_PORTS = {"82.1": CIRCUIT_ID, "82.2": REMOTE_ID}
+
+
+def suboption_field(*codes: int) -> str:
+    """Return the field that stands for a sub-option, given the codes from the outermost option inwards.
+
+    Raises ValueError.
+    """
+    path = ".".join(map(str, codes))
+    option_place(path)  # checks the codes
+    return _PORTS.get(path, path)
 
 
 @dataclass(frozen=True)
 class Atom:
     """A single test in a client match condition, such as "option 60 starts with PXEClient".
 
-    In comparisons, ``field`` is an option code, ``MAC``, ``CIRCUIT_ID`` or ``REMOTE_ID``.
+    In comparisons, ``field`` is an option code, ``MAC`` or a :func:`suboption_field`.
+    ``EQUALS`` and ``STARTS`` skip the field's first ``offset`` bytes.
     """
 
     test: Test
     field: int | str = ""
     value: bytes = b""
+    offset: int = 0
     size = depth = 1
 
 
@@ -145,7 +161,11 @@ def excludes(one: Condition, other: Condition) -> bool:
 
 
 def _comparable(one: Atom, other: Atom) -> bool:
-    return one.field == other.field and {one.test, other.test} <= {Test.EQUALS, Test.STARTS}
+    is_same_place = (one.field, one.offset) == (other.field, other.offset)
+    return is_same_place and {one.test, other.test} <= {
+        Test.EQUALS,
+        Test.STARTS,
+    }
 
 
 def _extends(one: Atom, other: Atom) -> bool:

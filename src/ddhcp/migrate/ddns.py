@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import shlex
 
-from ..settings.names import MAX_SERVERS
+from ..settings.names import MAX_SERVERS, parse_server
+from ..settings.value_types import BadValue
 from .model import NO_EQUIVALENT, ImportModel, Zone
 from .report import Severity
 from .toml_values import Table, duration
@@ -23,7 +24,7 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     servers: dict[str, None] = {}
     key_name = next((zone.key for zone in ddns.zones if zone.key), "")
     for zone in ddns.zones:
-        if len(servers) < MAX_SERVERS and re.fullmatch(r"[\w.:-]+", zone.server):
+        if len(servers) < MAX_SERVERS and _is_server(zone):
             servers[_endpoint(zone)] = None
         if zone.key != key_name or _endpoint(zone) not in servers:
             cause = f"dynamic DNS uses one TSIG key and up to {MAX_SERVERS} servers; check that they cover this zone"
@@ -45,6 +46,14 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     if key_name:
         model.note(ddns.enabled_at, key_name, "the TSIG key was not found; set ddns.key-file", Severity.OPERATION)
     return table, ""
+
+
+def _is_server(zone: Zone) -> bool:
+    try:
+        parse_server(_endpoint(zone))
+    except BadValue:
+        return False
+    return True
 
 
 def _endpoint(zone: Zone) -> str:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
 
+from ..settings.addresses import MAX_OCTETS
 from .conditions import (
     ALWAYS,
     CIRCUIT_ID,
@@ -19,20 +20,22 @@ from .conditions import (
     Test,
     all_of,
     any_of,
-    atoms,
     constant,
     negate,
+    suboption_field,
 )  # fmt: skip
-from .options import PARAMETER_LIST, VENDOR_CLASS, is_address, parse_hex
+from .options import PARAMETER_LIST, RELAY_AGENT, VENDOR_CLASS, is_address, parse_hex
 
 MAX_NESTING = 40
 _TOKEN = re.compile(r"""'[^']*'|"[^"]*"|[!~=]\s*=|~~|[\w:.-]+|\S""")
 _HARDWARE = "hardware"  # dhcpd's: the hardware type, then the address
 _ETHERNET = b"\1"
 _MAC_SIZE = 6
-_AGENT = {"agent.circuit-id": CIRCUIT_ID, "agent.remote-id": REMOTE_ID, "1": CIRCUIT_ID, "2": REMOTE_ID}
+_AGENT = {"agent.circuit-id": CIRCUIT_ID, "agent.remote-id": REMOTE_ID}
+_VENDOR_IDENTIFYING = {"vendor": 125, "vendor-class": 124}  # Kea's names
+_DIGITS = {"10": "d", "16": "x"}  # by base
 _PXE = b"PXEClient:Arch:"  # the fixed start of a boot ROM's vendor class; five digits follow
-_LITERAL_PATTERN = re.compile(rb"(\^?)(\.\*)?([\w :-]+)(\.\*)?(\$?)")
+_LITERAL_PATTERN = re.compile(rb"(\^?)(\.\*)?([\w :/-]+)(\.\*)?(\$?)")
 _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 
 
@@ -40,7 +43,8 @@ _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 class Field:
     """The option or header field that an ISC dhcpd or Kea expression reads from the request.
 
-    With a ``separator``, the bytes are formatted as hexadecimal text.
+    A negative ``start`` counts from the end. With a ``separator``, the bytes are formatted as text: as numbers of
+    ``width`` bytes each, by the format specification ``digits``.
     """
 
     name: int | str
@@ -48,6 +52,14 @@ class Field:
     length: int | None = None
     separator: bytes | None = None
     digits: str = "02x"
+    width: int = 1
+
+
+@dataclass(frozen=True)
+class Template:
+    """A concatenation of bytes and of values from dhcpd's configuration, which are named as it names them."""
+
+    parts: tuple[bytes | str, ...]
 
 
 @dataclass(frozen=True)
@@ -59,7 +71,7 @@ class Truth:
 
 
 # A str is an unquoted literal, whose type depends on the context. A tuple is pick-first-value().
-Value = Condition | Truth | Field | bytes | str | tuple[Field, ...]
+Value = Condition | Truth | Field | Template | bytes | str | tuple[Field, ...]
 
 
 @dataclass(frozen=True)
@@ -67,11 +79,13 @@ class Dialect:
     """Evaluates ISC dhcpd's or Kea's classification expressions.
 
     ``option_code`` and ``member`` look up option and class names, and raise ValueError for unknown ones.
+    ``variables``: the names that dhcpd's ``set`` has defined, and whether their values are known.
     """
 
-    option_code: Callable[[str], int]
+    option_code: Callable[[str], int | str]
     member: Callable[[str], Condition]
     is_kea: bool
+    variables: dict[str, bool] = field(default_factory=dict, kw_only=True)
 
     def evaluate(self, text: str) -> Value:
         """Evaluate an ISC dhcpd or Kea expression of any type. Raises ValueError."""
@@ -79,10 +93,7 @@ class Dialect:
 
     def condition(self, text: str) -> Condition:
         """Evaluate a Boolean ISC dhcpd or Kea expression. Raises ValueError."""
-        condition = _boolean(self.evaluate(text)).true
-        if atoms(condition) & {Atom(Test.STARTS, CIRCUIT_ID), Atom(Test.STARTS, REMOTE_ID)}:
-            raise ValueError("ddhcp compares circuit and remote identifiers only as a whole")
-        return condition
+        return _boolean(self.evaluate(text)).true
 
     def data(self, value: Value) -> bytes:
         """Return the bytes of a constant expression. Raises ValueError if the value depends on the request."""
@@ -105,7 +116,9 @@ class Dialect:
         if isinstance(right, Field | tuple):
             left, right = right, left
         if isinstance(left, Field):
-            return _field_equals(left, self.data(right))
+            is_number = left.digits == "d" and isinstance(right, str)  # as extract-int() is compared
+            data = str(right).encode() if is_number else self.data(right)
+            return _field_equals(left, data, is_kea=self.is_kea)
         if not isinstance(left, tuple):
             return constant(self.data(left) == self.data(right))
         missing = [negate(_exists(each)) for each in left]
@@ -187,8 +200,14 @@ class _Parser:
             return value
         if token[0] in "'\"" and len(token) > 1:
             return token[1:-1].encode()
-        if word in ("option", "relay4", "exists"):
+        if word in ("option", "relay4", "exists", *_VENDOR_IDENTIFYING):
             return self._option(word)
+        if word == "config-option":
+            return Template((f"{word} {self._next().lower()}",))
+        if word == "host-decl-name" or self._dialect.variables.get(token):
+            return Template((token,))
+        if token in self._dialect.variables:
+            raise ValueError("ddhcp cannot compute a value from the request")
         if self._accept("("):
             arguments = [self._expression()]
             while self._accept(","):
@@ -201,27 +220,45 @@ class _Parser:
         return named.get(word, token)
 
     def _option(self, keyword: str) -> Value:
-        has_brackets = self._accept("[")
-        name, suffix = self._next().lower(), ".hex"
-        if has_brackets:
+        if keyword in _VENDOR_IDENTIFYING or self._tokens[-1:] == ["["]:
+            return self._kea_option(keyword)
+        name = self._next().lower()
+        found = Field(_AGENT.get(name) or self._dialect.option_code(name))
+        return _exists(found) if keyword == "exists" else found
+
+    def _kea_option(self, keyword: str) -> Value:
+        """Read what follows the keyword of option[43].option[1].hex, relay4[1].hex or vendor[4491].exists."""
+        outer = {"relay4": RELAY_AGENT, **_VENDOR_IDENTIFYING}.get(keyword)
+        steps, suffix = [str(outer)] if outer else [], ".option"
+        while suffix == ".option":
+            self._next("[")
+            steps.append(self._next().lower())
             self._next("]")
             suffix = self._next()
-        is_suboption = keyword == "relay4" or "." in name
-        if (is_suboption and name not in _AGENT) or suffix not in (".hex", ".text", ".exists"):
+        if steps[1:] in (["*"], ["0"]) and keyword in _VENDOR_IDENTIFYING and suffix == ".exists":  # any enterprise
+            del steps[1]
+        code, inner = self._dialect.option_code(steps[0]), steps[1:]
+        if suffix not in (".hex", ".text", ".exists") or not all(step.isdecimal() for step in inner):
             raise ValueError("ddhcp cannot test this sub-option")
-        field = Field(_AGENT[name] if is_suboption else self._dialect.option_code(name))
-        return _exists(field) if keyword == "exists" or suffix == ".exists" else field
+        found = Field(suboption_field(int(code), *map(int, inner)) if inner else code)
+        return _exists(found) if suffix == ".exists" else found
 
     def _call(self, function: str, arguments: list[Value]) -> Value:
         data = self._dialect.data
         match function, arguments:
             case "member", [bytes(name)]:
                 return self._dialect.member(name.decode())
+            case "suffix", [source, str(length)] if length.isdecimal() and int(length):
+                return _suffix(source, int(length)) if isinstance(source, Field) else data(source)[-int(length) :]
+            case "substring", [Field() as source, str(start), str(length)] if _is_tail(start, length):
+                return _suffix(source, -int(start))
             case "substring", [source, str(start), str(length)] if start.isdecimal() and not length.startswith("-"):
                 size = None if length == "all" else int(length)
                 if isinstance(source, Field):
                     return _slice(source, int(start), size)
                 return data(source)[int(start) :][:size]
+            case "concat", _ if any(isinstance(each, Template) for each in arguments):
+                return Template(sum((x.parts if isinstance(x, Template) else (data(x),) for x in arguments), ()))
             case "concat", _:
                 return b"".join(map(data, arguments))
             case "encode-int", [str(number), "8" | "16" | "32" as bits]:
@@ -230,8 +267,13 @@ class _Parser:
                 return text.lower() if function == "lcase" else text.upper()
             case "hexstring", [Field(separator=None) as field, bytes(separator)]:
                 return replace(field, separator=separator)
-            case "binary-to-ascii", ["16", "8", bytes(separator), Field(separator=None) as field] if separator:
-                return replace(field, separator=separator, digits="x")
+            case "binary-to-ascii", [str(base), str(bits), bytes(separator), Field(separator=None) as field]:
+                return _as_numbers(field, base, bits, separator)
+            case "binary-to-ascii", ["10", "8", bytes(separator), bytes(octets)]:
+                return separator.join(b"%d" % each for each in octets)
+            case "extract-int", [Field(separator=None) as field, "8" | "16" | "32" as bits]:
+                size = int(str(bits)) // 8
+                return _as_numbers(field if field.length == size else _slice(field, 0, size), "10", str(bits), b"")
             case "pick-first-value" | "pick", _ if all(isinstance(each, Field) for each in arguments):
                 return tuple(each for each in arguments if isinstance(each, Field))
         raise ValueError(_UNSUPPORTED)
@@ -260,34 +302,63 @@ def _slice(field: Field, start: int, length: int | None) -> Field:
     if field.separator is None:
         return replace(field, start=start, length=length)
     size, rest = divmod((length or 0) + len(field.separator), 2 + len(field.separator))
-    if start or rest or not size or field.digits == "x":
+    if start or rest or not size or field.digits != "02x":
         raise ValueError(_UNSUPPORTED)
     return replace(field, length=size)
 
 
-def _field_equals(field: Field, data: bytes) -> Condition:
-    if field.separator is not None:
-        text, separator = data.decode("latin-1"), field.separator.decode("latin-1")
-        data = parse_hex(text.replace(separator, ":") if separator else text) or b""
-        if separator.join(format(byte, field.digits) for byte in data) != text:
-            return NEVER
-    if field.length is not None and len(data) > field.length:
+def _is_tail(start: str, length: str) -> bool:
+    """Return whether the arguments of Kea's substring() select the end of a value."""
+    return re.fullmatch(r"-[1-9][0-9]*", start) is not None and length in ("all", start[1:])
+
+
+def _suffix(field: Field, length: int) -> Field:
+    if field != Field(field.name):
+        raise ValueError(_UNSUPPORTED)
+    size = {MAC: _MAC_SIZE, _HARDWARE: len(_ETHERNET) + _MAC_SIZE}.get(str(field.name))
+    return Field(field.name, -length if size is None else max(0, size - length), length)
+
+
+def _as_numbers(field: Field, base: str, bits: str, separator: bytes) -> Field:
+    if base not in _DIGITS or bits not in ("8", "16", "32") or not (separator or field.length == int(bits) // 8):
+        raise ValueError(_UNSUPPORTED)  # without a separator, different values give the same text
+    return replace(field, separator=separator, digits=_DIGITS[base], width=int(bits) // 8)
+
+
+def _unformatted(field: Field, text: str, separator: str) -> bytes | None:
+    """Return the bytes that a field formats as this text, or None if there are none."""
+    words = text.split(separator) if separator else re.findall("..", text) if field.digits == "02x" else [text]
+    try:
+        numbers = [int(word, 10 if field.digits == "d" else 16) for word in words]
+        data = b"".join(number.to_bytes(field.width) for number in numbers)
+    except (ValueError, OverflowError):
+        return None
+    return data if separator.join(format(number, field.digits) for number in numbers) == text else None
+
+
+def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
+    data: bytes | None = given
+    if field.separator is not None and given:
+        data = _unformatted(field, given.decode("latin-1"), field.separator.decode("latin-1"))
+    if data is None or (field.length is not None and len(data) > field.length):
         return NEVER
     name, start, is_prefix = field.name, field.start, len(data) == field.length
     if name == _HARDWARE:
         if not start and data[:1] != _ETHERNET:
             return NEVER
         name, start, data = MAC, max(0, start - 1), data if start else data[1:]
-    if name == VENDOR_CLASS and start and re.match(_PXE + rb"000\d\d", _PXE[:start] + data) and start <= len(_PXE):
+    if name == VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
         start, data = 0, _PXE[:start] + data
-    if start or not data:
-        raise ValueError("ddhcp compares only whole values and their beginnings")
+    if not data or max(0, start) + len(data) > MAX_OCTETS:
+        raise ValueError(f"ddhcp compares 1 to {MAX_OCTETS} bytes")
     if name == MAC:
+        if start:
+            raise ValueError("ddhcp compares only the beginning of a MAC address")
         is_possible = len(data) == _MAC_SIZE or (is_prefix and len(data) < _MAC_SIZE)
         return Atom(Test.STARTS, MAC, data) if is_possible else NEVER
-    if is_prefix and isinstance(name, str):
-        raise ValueError("ddhcp compares circuit and remote identifiers only as a whole")
-    return Atom(Test.STARTS if is_prefix else Test.EQUALS, name, data)
+    if start < 0:  # of a shorter value, dhcpd takes all and Kea nothing
+        return Atom(Test.ENDS, name, data) if is_prefix else NEVER if is_kea else Atom(Test.EQUALS, name, data)
+    return Atom(Test.STARTS if is_prefix else Test.EQUALS, name, data, start)
 
 
 def _matches(field: Value, pattern: bytes) -> Condition:
@@ -295,10 +366,10 @@ def _matches(field: Value, pattern: bytes) -> Condition:
     found = []
     for alternative in pattern.split(b"|"):
         parts = _LITERAL_PATTERN.fullmatch(alternative)
-        if parts is None or not isinstance(field, Field) or field != Field(field.name) or isinstance(field.name, str):
+        is_whole = isinstance(field, Field) and field == Field(field.name) and field.name not in (MAC, _HARDWARE)
+        if parts is None or not isinstance(field, Field) or not is_whole:
             raise ValueError(_UNSUPPORTED)
         at_start, at_end = parts[1] and not parts[2], parts[5] and not parts[4]
-        if at_end and not at_start:
-            raise ValueError(_UNSUPPORTED)
-        found.append(Atom(Test.EQUALS if at_end else Test.STARTS if at_start else Test.CONTAINS, field.name, parts[3]))
+        tests = (Test.EQUALS, Test.STARTS) if at_start else (Test.ENDS, Test.CONTAINS)
+        found.append(Atom(tests[not at_end], field.name, parts[3]))
     return any_of(found)

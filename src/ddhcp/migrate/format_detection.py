@@ -42,7 +42,7 @@ _SIGNATURES = (
     (
         Format.ISC,
         re.compile(
-            r"^\s*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
+            r"^(?:[^\n#=;]*;)*\s*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
             r"|(not\s+)?authoritative|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
             _LINES,
         ),

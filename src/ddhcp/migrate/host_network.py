@@ -38,10 +38,13 @@ class HostNetwork:
         self.resolve = cache(resolve)
         self.addresses6 = list(addresses6)  # with their interfaces
         self.interfaces6 = list(dict.fromkeys(name for name, _ in self.addresses6))
+        self.stated6: set[str] = set()  # the interfaces for which the operator has given an IPv6 address
+        self.mtus: dict[str, int] = {}
 
     def add6(self, address: IPv6Interface) -> None:
         """Record an IPv6 address of the DHCP server being imported. Its zone, if any, names the interface."""
         self.addresses6.insert(0, (address.scope_id or "", IPv6Interface((int(address), address.network.prefixlen))))
+        self.stated6.add(address.scope_id or "")
 
     def add(self, name: str, address: IPv4Interface) -> None:
         """Record an interface address of the DHCP server being imported; ``name`` is "" if its interface is unknown."""
@@ -82,10 +85,11 @@ class HostNetwork:
 
 def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
-    found, missing_roles = [], {}
+    found, missing_roles, mtus = [], {}, {}
     for _, name in socket.if_nameindex():
         with contextlib.suppress(OSError):
             interface = get_interface(name)
+            mtus[name] = interface.mtu if interface is not None else 0
             if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
                 continue
             around = detect_network_defaults(interface)
@@ -93,7 +97,9 @@ def local_host_network() -> HostNetwork:
                 found.append((name, address))
                 roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
-    return HostNetwork(found, missing_roles, _resolve, _local_addresses6())
+    network = HostNetwork(found, missing_roles, _resolve, _local_addresses6())
+    network.mtus = mtus
+    return network
 
 
 def _local_addresses6() -> list[tuple[str, IPv6Interface]]:

@@ -148,7 +148,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
         config, result = _config(settings), None
     if has_settings:
         _save(given, generated)
-    report_leases6(model, config.policy.slots, time.time())
+    report_leases6(model, config, time.time())
     if found and not given.dry_run:
         path = _store_path(settings, config, given.output, overrides.store)
         with progress.waiting(f"writing {found} leases"):

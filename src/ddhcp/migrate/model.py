@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
+from ..settings.duid import MAX_DUID
 from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
 from .options import CLIENT_ID, HOST_NAME
 from .report import MAX_STATEMENT, Location, Note, Severity
@@ -16,7 +17,6 @@ MAX_NOTES = 100_000  # further ones are only counted
 NO_EQUIVALENT = "ddhcp has no equivalent"
 NO_TEMPORARY = "ddhcp assigns no temporary addresses (IA_TA, removed by RFC 9915); clients form their own by SLAAC"
 ADDRESS_BITS = 128
-MAX_DUID = 130  # bytes (RFC 8415 11.1)
 Range = tuple[IPv4Address, IPv4Address]  # first and last address
 
 
@@ -56,6 +56,11 @@ class Subnet:
     def pool_at(self, address: IPv4Address) -> int | None:
         """Return the index of the pool that contains an address."""
         return next((at for at, pool in enumerate(self.pools) if any(a <= address <= b for a, b in pool.ranges)), None)
+
+
+def is_within(address: IPv4Address | IPv6Address, within: IPv4Network | IPv6Network | None) -> bool:
+    """Return whether an address is in the part that the operator imports; None stands for everything."""
+    return within is None or address in within
 
 
 class SubnetIndex:
@@ -200,6 +205,8 @@ class Dhcp6:
     lease_file: str = ""
     next_steps: dict[str, list[str]] = field(default_factory=dict)  # needed only if a subnet is imported
     is_wanted: bool = True  # false if the operator has asked for IPv4 subnets only
+    server_duid: bytes = b""
+    routes_prefixes: bool = False  # the old server adds a route to each delegated prefix
 
 
 @dataclass
@@ -240,7 +247,10 @@ class ImportModel:
     pools_of_reserved: Callable[[Subnet, IPv4Address], list[tuple[int, Condition]]] = lambda subnet, address: []
     interfaces: list[str] = field(default_factory=list)  # may contain wildcards; none: those in a declared subnet
     excluded_interfaces: list[str] = field(default_factory=list)
-    dns_domains: list[str] | None = None  # in which the old server resolves its clients; None if it serves no DNS
+    # Returns the domain in which the old server resolves the client at an address; None if it serves no DNS.
+    dns_domain: Callable[[IPv4Address], str] | None = None
+    # Adds the steps that switch the old server off in a network, or with None in all.
+    advise: Callable[[IPv4Network | IPv6Network | None], None] = lambda within: None
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
     lease_file: str = ""

@@ -1,37 +1,79 @@
-"""Explain how a dnsmasq that stays as the DNS resolver gets the names of clients from ddhcp."""
+"""Explain how a dnsmasq that stays as the DNS resolver gets the names of clients from ddhcp, and which names change.
+
+The advice is the hosts file. A forwarding rule would hand ddhcp the whole domain, with the names that other servers
+have in it, and would serve neither bare names nor aliases.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from ipaddress import IPv4Address
 
-from ..settings.forwarding_rules import forwarding_rule
-from ..settings.names import SUGGESTED_PORT, check_domain
+from ..dhcp import FORBIDDEN_NAMES, host_label
+from ..settings.names import check_domain
 from ..settings.value_types import BadValue, toml
-from .host_network import HostNetwork
 from .model import ImportModel, Subnet
+from .report import Location, Severity
+from .toml_values import Table
 
-_DEFAULT_DOMAIN = "lan"  # as on OpenWrt and Pi-hole
+_DIRECTORY, _OPENWRT_DIRECTORY = "/run/ddhcp/names", "/tmp/hosts"  # both exist before dnsmasq starts at boot
+_DOMAIN_OPTION = "domain-name"
 
 
-def add_steps(model: ImportModel, host_network: HostNetwork, subnets: Sequence[Subnet]) -> None:
-    """Add the ``[names]`` settings and the resolver's forwarding rule to the next steps of an import."""
-    if model.dns_domains is None:
+def add_steps(model: ImportModel, subnets: Sequence[Subnet], tables: Sequence[Table], options: Table) -> None:
+    """Add the settings of ddhcp and of the resolver to the next steps, and report the names that change.
+
+    ``tables``: the generated [[subnet]] tables, which begin with those of ``subnets``. ``options``: the global ones.
+    """
+    if model.dns_domain is None:
         return
-    domains = list(filter(_is_domain, model.dns_domains)) or [_DEFAULT_DOMAIN]
-    networks = [subnet.network for subnet in subnets]
-    address = next(filter(None, map(host_network.address_in, networks)), "127.0.0.1")
-    listen = f"{address}:{SUGGESTED_PORT}"
+    # As the default of option 15, names.domain would otherwise change what clients get.
+    domain = _valid(model.dns_domain(IPv4Address(0))) if options.get(_DOMAIN_OPTION) else ""
+    _advise(model, domain)
+    for subnet, table in zip(subnets, tables, strict=False):
+        old = model.dns_domain(next((x.ranges[0][0] for x in subnet.pools if x.ranges), subnet.network[0]))
+        new = table.get("options", {}).get(_DOMAIN_OPTION) or domain or options.get(_DOMAIN_OPTION, "")
+        if old and old.lower() != new.lower().rstrip("."):
+            cause = f"the hosts of this subnet are now {f'NAME.{new}' if new else 'NAME'} in DNS, no longer NAME.{old}"
+            model.note(subnet.location, subnet.network, f"{cause}; option 15 decides", Severity.OPERATION)
+    for host in [*model.hosts, *model.dhcp6.hosts]:
+        name = host.hostname or "".join(host.called[:1])
+        note_changed_name(model, host.location, name, is_reserved=bool(host.hostname))
+
+
+def note_changed_name(model: ImportModel, location: Location, name: str, *, is_reserved: bool) -> None:
+    """Report a host that dnsmasq resolved under a name which ddhcp does not publish."""
+    label = host_label(name.encode())
+    if label in FORBIDDEN_NAMES and not is_reserved:
+        model.note(location, name, "the name resolves only if it is the hostname of a reservation", Severity.OPERATION)
+    elif name and label != name.lower():
+        change = f"{name} becomes {label}" if label else f"{name} has no name any more"
+        cause = "the name in DNS changes, as it is no valid host name (RFC 1123); a cname in dnsmasq keeps the old one"
+        model.note(location, change, cause, Severity.OPERATION)
+
+
+def _advise(model: ImportModel, domain: str) -> None:
+    directory = _OPENWRT_DIRECTORY if "OpenWrt" in model.servers else _DIRECTORY
     step = "The old server resolves the names of its DHCP clients. To keep that, add to ddhcp's configuration:"
-    model.next_steps[step] = ["[names]", f"domain = {toml(domains[0])}", f"listen = {toml(listen)}"]
-    resolver = "Pi-hole" if "Pi-hole" in model.servers else "dnsmasq"
-    where = "/etc/dnsmasq.conf" if "OpenWrt" in model.servers else resolver
-    step = f"Then add this forwarding rule to {where}, repeating the lines with {address} for each node:"
-    model.next_steps[step] = forwarding_rule(resolver, domains, networks, [listen]).splitlines()
+    settings = {"file": f"{directory}/{'ddhcp' if directory == _OPENWRT_DIRECTORY else 'hosts'}", "domain": domain}
+    model.next_steps[step] = ["[names]", *(f"{key} = {toml(value)}" for key, value in settings.items() if value)]
+    lines = [f"hostsdir={directory}"]
+    if "OpenWrt" in model.servers:
+        where = "run these commands, so that dnsmasq follows that file"
+        lines = [
+            f"echo {lines[0]} >> /etc/dnsmasq.conf", "uci set dhcp.@dnsmasq[0].ignore_hosts_dir=1",
+            f"uci add_list dhcp.@dnsmasq[0].addnmount={directory}", "uci commit dhcp", "service dnsmasq restart",
+        ]  # fmt: skip
+    elif "Pi-hole" in model.servers:
+        where = "add this line to Pi-hole's misc.dnsmasq_lines"
+    else:
+        where = "add this line to dnsmasq's configuration, and restart it"
+    model.next_steps[f"If the resolver runs on another machine than ddhcp, see names.md. Otherwise {where}:"] = lines
 
 
-def _is_domain(text: str) -> bool:
+def _valid(domain: str) -> str:
     try:
-        check_domain(text)
+        check_domain(domain)
     except BadValue:
-        return False
-    return True
+        return ""
+    return domain

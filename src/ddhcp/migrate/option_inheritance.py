@@ -245,7 +245,7 @@ def _extract_hostname(host: Host) -> None:
     if (
         named
         and named[-1].condition == ALWAYS
-        and (data := named[-1].value)
+        and isinstance(data := named[-1].value, bytes)
         and data.isascii()
         and is_name(data.decode())
     ):

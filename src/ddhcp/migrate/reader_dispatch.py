@@ -12,6 +12,7 @@ from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
 from .format_detection import Format, detect
 from .host_network import HostNetwork
+from .ipv6 import server_duid
 from .isc.documents import Isc
 from .kea import leases as kea_leases
 from .kea.documents import Kea
@@ -48,6 +49,7 @@ class _Readers:
         self._isc = Isc(model, host_network, self._files, now)
         self._kea = Kea(model, self._files)
         self._formats = set[Format]()
+        self._lease_files: list[Path] = []
 
     def files_of(self, given: Path) -> list[Path]:
         """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
@@ -99,11 +101,12 @@ class _Readers:
 
     def _read_leases(self, kind: Format, text: str, path: Path) -> None:
         model, name, now = self._model, str(path), self._now
+        self._lease_files.append(path)
         match kind:
             case Format.DNSMASQ_LEASES:
                 dnsmasq_leases.read(text, name, model, now)
             case Format.ODHCPD_LEASES:
-                odhcpd_leases.read(text, model)
+                odhcpd_leases.read(text, name, model)
             case Format.ISC_LEASES:
                 self._isc.read_leases(text, name, model)
             case Format.KEA_LEASES:
@@ -121,7 +124,12 @@ class _Readers:
             self._openwrt.finish()
         if formats & _DNSMASQ_FAMILY:
             self._dnsmasq.finish()
+        if Format.OPENWRT in formats:
+            self._openwrt.finish_odhcpd()
         self._isc.finish()
+        if model.dhcp6.subnets or model.dhcp6.leases:
+            for path in self._lease_files if model.dhcp6.leases else [Path(model.dhcp6.lease_file or model.lease_file)]:
+                server_duid.read_stored(path, model)
 
 
 def _without_backups(directory: Path) -> list[Path]:

@@ -141,13 +141,17 @@ def spaces_of(parameters: Parameters) -> list[str]:
     return list(dict.fromkeys(key.space for key in parameters if isinstance(key, Suboption)))
 
 
-def encapsulate(parameters: Parameters, space: str, width: int = 1) -> Decisions:
-    """Encode the options of a space as code, length and value (RFC 2132 8.4), the first two in ``width`` bytes."""
+def encapsulate(parameters: Parameters, space: str, code_bytes: int = 1, length_bytes: int = 1) -> Decisions:
+    """Encode the options of a space as code, length and value (RFC 2132 8.4). Raises ValueError."""
     keys = sorted(key for key in parameters if isinstance(key, Suboption) and key.space == space)
 
+    def encode(code: int, data: bytes) -> bytes:
+        if len(data) >> 8 * length_bytes:
+            raise ValueError(f"option {code} of the space {space} is too long, with {len(data)} bytes")
+        return code.to_bytes(code_bytes) + len(data).to_bytes(length_bytes) + data
+
     def pack(*values: bytes | None) -> bytes | None:
-        pairs = [(key.code, data) for key, data in zip(keys, values, strict=True) if data is not None]
-        return b"".join(code.to_bytes(width) + len(data).to_bytes(width) + data for code, data in pairs) or None
+        return b"".join(encode(key.code, x) for key, x in zip(keys, values, strict=True) if x is not None) or None
 
     return combine(pack, *(parameters[key] for key in keys))
 

@@ -8,7 +8,8 @@ from typing import Any
 
 from ..control_protocol.options import encode_given
 from ..dhcp import OPTIONS, Kind, format_option, option_name
-from .conditions import Test
+from ..settings.option_match import ANY, ANY_BYTE
+from .conditions import Atom, Test
 from .options import LISTS, NUMBERS, kind_of
 from .rules import (
     BOOT_FILE,
@@ -116,12 +117,14 @@ def _is_text(data: bytes) -> bool:
     )
 
 
-def match_value(code: int, data: bytes, test: Test) -> object:
-    """Format option bytes as a pattern for the ``sends`` setting of a client class."""
-    raw = f"hex:{data.hex(':')}"
-    if test is not Test.EQUALS:
-        return f"{'*' if test is Test.CONTAINS else ''}{data.decode() if _is_text(data) else raw}*"
-    value = option_value(code, data)
+def match_value(comparison: Atom) -> object:
+    """Format a comparison as a value, perhaps with wildcards, for a criterion of a client class."""
+    data, test = comparison.value, comparison.test
+    raw = "hex:" + ":".join([*[ANY_BYTE] * comparison.offset, *data.hex(":").split()])
+    if test is not Test.EQUALS or comparison.offset or isinstance(comparison.field, str):
+        text = data.decode() if _is_text(data) and not comparison.offset else raw
+        return ANY * (test in (Test.CONTAINS, Test.ENDS)) + text + ANY * (test in (Test.CONTAINS, Test.STARTS))
+    value = option_value(comparison.field, data)
     if isinstance(value, list):
         return int(value[0]) if len(value) == 1 and value[0].isdecimal() else raw
     return raw if b"*" in data else value

@@ -12,7 +12,7 @@ from ..settings.value_types import toml, toml_key
 from . import ddns, name_resolution
 from .classes import Classes
 from .client_interfaces import ClientInterfaces, ClientInterfaces6
-from .conditions import KNOWN, NEVER, Condition, any_of
+from .conditions import CIRCUIT_ID, KNOWN, NEVER, REMOTE_ID, Condition, any_of
 from .host_network import HostNetwork
 from .ipv6 import validation as ipv6
 from .ipv6.dual_stack import join_reservations
@@ -20,11 +20,14 @@ from .ipv6.leases import note_new_server
 from .ipv6.tables import Builder6
 from .model import Host, ImportFailed, ImportModel, Subnet, Subnet6
 from .option_inheritance import Levels4, Profile
+from .options import RELAY_AGENT
 from .report import Location, printable, report, wrap
 from .rules import TIMES, LeaseTimes
 from .tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, reaches_dhcpv6
 from .toml_values import Table, profile_table
 from .validation import nothing_to_serve, select_hosts, select_subnets, select_switches
+
+_ALL_IPV4 = IPv4Network("0.0.0.0/0")
 
 
 @dataclass(frozen=True)
@@ -65,12 +68,13 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
         "ipv6-only-interfaces": only6,
     }
     options, options6 = global_settings.pop("options", {}), global_settings.pop("options6", {})
+    model.advise(overrides.network if subnets6 else overrides.network or _ALL_IPV4)
     model.next_steps |= model.dhcp6.next_steps if subnets6 else {}
-    name_resolution.add_steps(model, host_network, subnets)
+    name_resolution.add_steps(model, subnets, entries["subnet"], options)
     updates, key = ddns.convert(model, overrides.key_file)
     tables = [
         ("", {name: value for name, value in top.items() if value}),
-        ("[dhcp]\n", select_switches(model, subnets, subnets6) | global_settings),
+        ("[dhcp]\n", select_switches(model, subnets, subnets6) | _server_settings(model, entries) | global_settings),
         ("[store]\n", {"path": overrides.store} if overrides.store else {}),
         ("[options]\n", options),
         ("[options6]\n", options6),
@@ -95,7 +99,7 @@ def _policy(
     if subnets6:
         hosts6 = ipv6.select_hosts(model, subnets6, is_partial=overrides.network is not None)
         six = Builder6(model, subnets6, hosts6, links6, four).build()
-        if hosts6 or any(each.pools for each in subnets6):
+        if (hosts6 or any(each.pools for each in subnets6)) and not model.dhcp6.server_duid:
             note_new_server(model)
     reservations = [*four.reservations.values(), *six.reservations.values()]
     if is_dual_stack:
@@ -106,6 +110,18 @@ def _policy(
         if len(tables) > limit:
             raise ValueError(f"the configuration needs {len(tables)} {what}, of {limit} possible")
     return four.global_settings | six.global_settings, entries
+
+
+def _server_settings(model: ImportModel, entries: dict[str, list[Table]]) -> Table:
+    """Return the [dhcp] settings that the generated subnets, classes and reservations need."""
+    keys = {key for tables in entries.values() for table in tables for key in (*table, *table.get("sends", ()))}
+    settings = {
+        # The old servers also match the port that a switch has added without relaying.
+        "trust-option-82": any(key in (CIRCUIT_ID, REMOTE_ID) or key.startswith(f"{RELAY_AGENT}.") for key in keys),
+        "route-prefixes": model.dhcp6.routes_prefixes and "prefix-pools" in keys,
+        "server-duid": any(":" in table["network"] for table in entries["subnet"]) and model.dhcp6.server_duid,
+    }
+    return {key: value for key, value in settings.items() if value}
 
 
 def summary(model: ImportModel, *, all_locations: bool) -> Iterator[str]:
@@ -157,9 +173,22 @@ class _Builder:
         global_settings = self._table(self._levels.global_settings, set(), self._subnets[0].location)
         classes = self._classes
         places = {host: [str(each.network) for each in applies] for host, applies in self._hosts.items()}
+        self._join_parts(reservations, places)
         return Tables(
             global_settings, subnets, classes.tables, reservations, places, classes.tests_known, self._global_times
         )
+
+    def _join_parts(self, reservations: dict[Host, Table], places: dict[Host, list[str]]) -> None:
+        """Write a host that has its address in one subnet, and the same settings in others, as one reservation."""
+        anywhere = {"address": None, "subnets": None}
+        at_home = {host.location: host for host in reservations if host.address}
+        for host in [each for each in reservations if not each.address and each.location in at_home]:
+            home = at_home[host.location]
+            if reservations[host] | anywhere == reservations[home] | anywhere:
+                places[home] += places.pop(host)
+                del reservations[host]
+                reservations[home].pop("subnets", None)
+                reservations[home] |= {"subnets": places[home]} if len(places[home]) < len(self._subnets) else {}
 
     def _table(self, profile: Profile, inherited: set[LeaseTimes], location: Location) -> Table:
         return profile_table(profile, inherited, partial(self._model.note, location))

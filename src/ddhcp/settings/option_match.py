@@ -73,7 +73,7 @@ def _flattened(table: Mapping[str, object], levels: int) -> Iterator[tuple[str, 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
     """Convert a client class's ``sends`` table to the core's match conditions. Raises ValueError."""
-    return tuple(_criterion(*_place(name), given) for name, given in options.items())
+    return tuple(_criterion(*option_place(name), given) for name, given in options.items())
 
 
 def exact_ports(given: Sequence[Port]) -> tuple[bytes, ...]:
@@ -88,8 +88,8 @@ def port_conditions(circuit_ids: Sequence[Port], remote_ids: Sequence[Port]) -> 
     return tuple(_criterion(OPT_RELAY_AGENT, (code,), x) for code, x in lists.items() if x and not exact_ports(x))
 
 
-def _place(name: str) -> tuple[int, tuple[int, ...]]:
-    """Split a key of ``sends`` into an option's code and the path to its sub-option."""
+def option_place(name: str) -> tuple[int, tuple[int, ...]]:
+    """Split a key of ``sends`` into an option's code and the path to its sub-option. Raises BadValue."""
     if name in _PORT_NAMES:
         return OPT_RELAY_AGENT, (_PORT_NAMES[name],)
     option, *steps = name.split(".")

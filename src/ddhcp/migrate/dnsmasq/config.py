@@ -9,15 +9,31 @@ from pathlib import Path
 
 from ...dhcp import Kind
 from .. import hosts_file
-from ..conditions import ALWAYS, CIRCUIT_ID, KNOWN, MAC, NEVER, REMOTE_ID, Atom, Condition, Test, all_of, any_of, negate
+from ..conditions import (
+    ALWAYS,
+    CIRCUIT_ID,
+    KNOWN,
+    MAC,
+    NEVER,
+    REMOTE_ID,
+    Atom,
+    Condition,
+    Test,
+    all_of,
+    any_of,
+    negate,
+    suboption_field,
+)
 from ..files import Files, in_directory, locate
 from ..host_network import HostNetwork
+from ..ipv6 import server_duid
 from ..ipv6.options import ENTERPRISE_BYTES
 from ..model import NO_EQUIVALENT, Host, ImportFailed, ImportModel, SubnetIndex
 from ..options import (
     DOMAIN_NAME,
     HOST_NAME,
     LEASE_TIME,
+    RELAY_AGENT,
     USER_CLASS,
     VENDOR_CLASS,
     VENDOR_IDENTIFYING,
@@ -33,9 +49,11 @@ from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, Always
 from . import keywords, tags
 from .options import value_of
 from .options6 import match6, option6_rules
-from .ranges6 import Range6, parse_range
+from .radvd import parse_ra_parameters
+from .ranges6 import parse_range
 from .subnets import DEFAULT_DOMAIN, DEFAULT_LEASE_S, Range, Service, SubnetBuilder
 from .subnets6 import Service6, SubnetBuilder6, host6
+from .switch_off import SwitchOff
 from .syntax import duration_s, fields_of, octets, starts_with_tag
 from .tags import Tagged, tag_of
 
@@ -48,6 +66,7 @@ _SWITCHES = {
 }
 _OPTION6 = "option6:"
 _SIADDR = 255  # dnsmasq's pseudo option server-ip-address
+_SUBSCRIBER_ID = suboption_field(RELAY_AGENT, 6)  # RFC 3993
 _EVERYWHERE = IPv4Network("0.0.0.0/0")
 
 
@@ -57,13 +76,11 @@ class Dnsmasq:
     def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
         self.model, self.host_network, self._files = model, host_network, files
         self.names = hosts_file.HostNames()
-        self.disabling: list[str] = []  # a front end's commands that switch DHCP off
+        self.switch_off = SwitchOff()
         self._service, self._service6 = Service(), Service6()
         self._hosts: dict[Host, list[IPv6Address]] = {}
         self._hosts_files = [(Location(""), hosts_file.HOSTS)]
         self._boots: list[tuple[Location, list[str]]] = []
-        self._range_lines: list[str] = []
-        self._other_services: set[str] = set()
 
     def read(self, text: str, name: str, prefix: str = "") -> None:
         """Read a dnsmasq configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
@@ -76,12 +93,13 @@ class Dnsmasq:
         key = ""
         try:
             key, values = fields_of(line)
+            self._note_role(key)
             if key in _HANDLERS:
                 _HANDLERS[key](self, location, values or [""])
             elif key in _SWITCHES:
                 self._service.switches[_SWITCHES[key]] = True
             elif key == "enable-tftp":
-                self._other_services.add("TFTP")
+                self.switch_off.services.add("TFTP")
             elif key == "enable-ra":
                 self._service6.advertises = True
             elif (key or values) and not keywords.has_no_effect(key):
@@ -89,6 +107,13 @@ class Dnsmasq:
         except (ValueError, ImportFailed, OSError) as error:
             is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
             self.model.note(location, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
+
+    def _note_role(self, key: str) -> None:
+        """Record what a setting means for a dnsmasq that keeps running beside ddhcp."""
+        switch_off = self.switch_off
+        switch_off.has_menu |= key == "pxe-service"
+        switch_off.keeps_port |= key == "dhcp-relay"
+        switch_off.binds |= key in ("bind-interfaces", "bind-dynamic")
 
     # --- files ---
 
@@ -128,6 +153,8 @@ class Dnsmasq:
             return
         first, last, *more = [*rest, ""][: max(2, len(rest))]
         if last == "proxy":
+            self.switch_off.keeps_port = True
+            self.switch_off.services.add("a PXE proxy")
             raise ValueError("ddhcp is not a PXE proxy; keep dnsmasq for this range")
         addresses = [value for value in more if is_address(value)]  # mask and broadcast address
         lease_s = duration_s(more[-1]) if more and more[-1] and not is_address(more[-1]) else DEFAULT_LEASE_S
@@ -140,7 +167,14 @@ class Dnsmasq:
         self._service.ranges.append(
             Range(location, sets, requires, ends[0], None if last == "static" else ends[1], network, lease_s)
         )
-        self._range_lines.append(f"{location}: dhcp-range={','.join(values)}")
+        self.switch_off.lines[f"{location}: dhcp-range={','.join(values)}"] = ends[0]
+
+    def _ra_parameters(self, location: Location, values: list[str]) -> None:
+        self._service6.ra_parameters.append(parse_ra_parameters(location, values))
+
+    def _duid(self, location: Location, values: list[str]) -> None:
+        identifier = parse_hex(_value(values)) or b""
+        self.model.dhcp6.server_duid = server_duid.build(server_duid.ENTERPRISE, identifier, enterprise=int(values[0]))
 
     def _domain(self, location: Location, values: list[str]) -> None:
         name, *where = values
@@ -174,7 +208,7 @@ class Dnsmasq:
 
     def _port(self, location: Location, values: list[str]) -> None:
         self._service.has_dns = values == ["53"]
-        self._other_services |= {"DNS"} if values != ["0"] else set()
+        self.switch_off.services |= {"DNS"} if values != ["0"] else set()
 
     # --- hosts ---
 
@@ -257,6 +291,9 @@ class Dnsmasq:
         rest = data[ENTERPRISE_BYTES:] if field == REMOTE_ID else b""  # dnsmasq compares the whole of option 37
         self._service6.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, rest) if rest else NEVER)
 
+    def _subscriber(self, location: Location, values: list[str]) -> None:
+        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, _SUBSCRIBER_ID, octets(_value(values))))
+
     def _mac(self, location: Location, values: list[str]) -> None:
         self._set_tag(tag_of(values[0]), _mac_pattern(_value(values)))
 
@@ -271,7 +308,8 @@ class Dnsmasq:
             raise ValueError("wildcards in option values are not supported")
         data, kind = value_of(code, values[2:]) if any(values[2:]) else (b"", Kind.BYTES)
         test = Atom(Test.STARTS if kind is Kind.BYTES else Test.EQUALS, code, data)
-        self._service.tags.set(tag_of(values[0]), _contains(code, data) if kind is Kind.STRING else test)
+        is_anywhere = kind is Kind.STRING or (kind is Kind.U32 and len(data) == 1)  # dhcp-common.c, match_bytes
+        self._service.tags.set(tag_of(values[0]), _contains(code, data) if is_anywhere else test)
 
     def _name_match(self, location: Location, values: list[str]) -> None:
         name = _value(values)
@@ -324,24 +362,23 @@ class Dnsmasq:
         model.interfaces = model.dhcp6.interfaces = model.interfaces or ["*"]
         taken_over = SubnetBuilder6(self._service6, self._service, model, self.host_network).build()
         self._complete_hosts()
+        self.switch_off.lines |= {f"{each.location}: {each.text}": address for each, address in taken_over}
+        if len({id(each) for each, _ in taken_over}) < len(self._service6.ranges):
+            self.switch_off.services.add("IPv6")
         if self._service.has_dns:
-            model.dns_domains = [each[1].decode() for each in self._service.domains]
-        self._advise_switching_off(taken_over)
+            self.switch_off.services.add("DNS")
+            model.dns_domain = self.domain_at
+        model.advise = partial(self.switch_off.advise, model)
 
-    def _advise_switching_off(self, taken_over: list[Range6]) -> None:
-        services = self._other_services | ({"DNS"} if self._service.has_dns else set())
-        services |= {"IPv6"} if len(taken_over) < len(self._service6.ranges) else set()
-        also = f"The old server also provides {', '.join(sorted(services))}."
-        if services and self._range_lines:
-            how = "run" if self.disabling else "remove these lines and restart it"
-            self.model.next_steps[f"{also} To switch off only its DHCPv4, {how}:"] = self.disabling or self._range_lines
-        if services and (lines := [f"{x.location}: {x.text}" for x in taken_over if not self.disabling]):
-            self.model.dhcp6.next_steps[f"{also} To switch off its DHCPv6, remove these lines and restart it:"] = lines
+    def domain_at(self, address: IPv4Address) -> str:
+        """Return the domain of the client at an address; "" if it has none."""
+        names = [name for _, name, first, last in self._service.domains if first <= address <= last]
+        return names[-1].decode() if names else ""
 
     def keeps_ipv6(self, location: Location, statement: str, cause: str) -> None:
         """Report an IPv6 setting of a front end that stays with the old server."""
         self.model.note(location, statement, cause, Severity.OPERATION)
-        self._other_services.add("IPv6")
+        self.switch_off.services.add("IPv6")
 
     def _read_hosts_files(self) -> None:
         needs_address = any(
@@ -383,8 +420,7 @@ class Dnsmasq:
             if host.address or not addresses6:
                 self.model.hosts.append(host)
             if host.address and self._service.domains:
-                names = [name for _, name, first, last in self._service.domains if first <= host.address <= last]
-                host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, names[-1] if names else None)])
+                host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, self.domain_at(host.address).encode() or None)])
 
 
 def _host_field(host: Host, value: str) -> bool:
@@ -466,9 +502,9 @@ _HANDLERS: dict[str, Callable[[Dnsmasq, Location, list[str]], None]] = {
     "host-record": Dnsmasq._host_record, "dhcp-host": Dnsmasq._host, "dhcp-mac": Dnsmasq._mac,
     "dhcp-vendorclass": Dnsmasq._vendor_class, "dhcp-userclass": Dnsmasq._user_class,
     "dhcp-circuitid": partial(Dnsmasq._agent, field=CIRCUIT_ID),
-    "dhcp-remoteid": partial(Dnsmasq._agent, field=REMOTE_ID),
+    "dhcp-remoteid": partial(Dnsmasq._agent, field=REMOTE_ID), "dhcp-subscrid": Dnsmasq._subscriber,
     "dhcp-match": Dnsmasq._match, "dhcp-name-match": Dnsmasq._name_match, "tag-if": Dnsmasq._tag_if,
     "dhcp-broadcast": partial(Dnsmasq._flag, key=BROADCAST), "dhcp-ignore": partial(Dnsmasq._flag, key=DENY),
     "dhcp-option": Dnsmasq._option, "dhcp-option-force": partial(Dnsmasq._option, is_forced=True),
-    "dhcp-boot": Dnsmasq._boot,
+    "dhcp-boot": Dnsmasq._boot, "ra-param": Dnsmasq._ra_parameters, "dhcp-duid": Dnsmasq._duid,
 }  # fmt: skip

@@ -16,7 +16,7 @@ _NO_EFFECT = frozenset((
     "domain-needed", "alias", "edns-packet-max", "srv-host", "txt-record", "caa-record", "ptr-record", "naptr-record",
     "cname", "interface-name", "dynamic-host", "synth-domain", "clear-on-reload", "stop-dns-rebind", "proxy-dnssec",
     "trust-anchor", "conntrack", "ipset", "nftset", "umbrella", "fast-dns-retry", "use-stale-cache", "no-ident",
-    "enable-dbus", "enable-ubus", "dhcp-duid", "dhcp-sequential-ip", "no-ping",
+    "enable-dbus", "enable-ubus", "dhcp-sequential-ip", "no-ping",
     "dhcp-no-override", "dhcp-fqdn", "dhcp-client-update", "dhcp-ttl", "leasefile-ro", "dhcp-scriptuser", "script-arp",
     "script-on-renewal", "dhcp-pxe-vendor",
 ))  # fmt: skip
@@ -26,7 +26,6 @@ _MENU = "ddhcp has no PXE boot menu; set boot-file, or keep the menu with a dhcp
 # Explanations for the import report, in place of the generic "no equivalent".
 CAUSES = {
     "dhcp-script": _SCRIPT, "dhcp-luascript": _SCRIPT, "pxe-service": _MENU, "pxe-prompt": _MENU,
-    "ra-param": ("ddhcp sends no router advertisements; set these parameters in radvd.conf", Severity.OPERATION),
     "dhcp-relay": ("ddhcp is not a relay agent", Severity.SERVICE),
     "bootp-dynamic": ("BOOTP clients need a reservation", Severity.SERVICE),
     "conf-script": ("the script is not run; import its output", Severity.SERVICE),

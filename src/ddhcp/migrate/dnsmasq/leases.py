@@ -9,6 +9,7 @@ import re
 from ipaddress import IPv4Address, IPv6Network
 
 from ..model import NO_TEMPORARY, PROGRESS_LINES, ImportModel, Lease, Lease6
+from ..name_resolution import note_changed_name
 from ..options import is_address, parse_hex
 from ..report import Location, Severity
 from ..rules import INFINITE_S
@@ -42,8 +43,10 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
             model.note(location, words[2], NO_TEMPORARY, Severity.SERVICE)
         elif lease := _lease(words, now):
             model.leases[lease.address] = lease
+            note_changed_name(model, location, lease.hostname.decode(), is_reserved=False)
         elif lease6 := _lease6(words, location, now):
             model.dhcp6.leases[lease6.leased] = lease6
+            note_changed_name(model, location, lease6.hostname.decode(), is_reserved=False)
         else:
             model.note(location, "", "malformed lease, skipped", Severity.SERVICE)
 

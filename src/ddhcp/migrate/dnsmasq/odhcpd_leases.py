@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Network
 
-from ..model import ImportModel, Lease
+from ..model import ImportModel, Lease, Lease6
 from ..options import parse_hex
+from ..report import Location, Severity
 
 _ETHERNET = 1
 _SIGNATURE = re.compile(r"^# \S+ [0-9a-f:]+ (?:ipv4|[0-9a-f]+) \S+ -?[0-9]+ [0-9a-f]+ [0-9]+( |$)", re.MULTILINE)
 _LEASE = re.compile(
     r"^# \S+ (?P<mac>[0-9a-f:]+) ipv4 (?P<name>\S+) (?P<end>-?[0-9]+) (?P<address>[0-9a-f]{1,8}) 32( |$)", re.MULTILINE
+)
+_LEASE6 = re.compile(
+    r"# \S+ (?P<duid>[0-9a-f]+) (?P<iaid>[0-9a-f]+) (?P<name>\S+) (?P<end>-?[0-9]+) \S+ [0-9]+(?P<all> .*)"
 )
 _ESCAPED = re.compile(rb"\\x([0-9a-f]{2})")
 _BROKEN = "broken\\x20"  # marks an invalid host name
@@ -22,14 +26,26 @@ def is_lease_file(text: str) -> bool:
     return _SIGNATURE.match(text) is not None
 
 
-def read(text: str, model: ImportModel) -> None:
-    """Read the DHCPv4 leases from odhcpd's lease file."""
-    for found in _LEASE.finditer(text):
-        mac, end = parse_hex(found["mac"]), int(found["end"])
-        name = found["name"] if found["name"] != "-" and not found["name"].startswith(_BROKEN) else ""
-        hostname = _ESCAPED.sub(lambda char: bytes((int(char[1], 16),)), name.encode())
-        if mac is not None and len(mac) == 6:
-            lease = Lease(
-                IPv4Address(int(found["address"], 16)), _ETHERNET, mac, b"", None if end == -1 else end, hostname
-            )
-            model.leases[lease.address] = lease
+def read(text: str, name: str, model: ImportModel) -> None:
+    """Read the DHCPv4 and DHCPv6 leases from odhcpd's lease file."""
+    for number, line in enumerate(text.split("\n"), 1):
+        location = Location(name, number)
+        if (found := _LEASE.match(line)) and len(mac := parse_hex(found["mac"]) or b"") == 6:
+            address = IPv4Address(int(found["address"], 16))
+            model.leases[address] = Lease(address, _ETHERNET, mac, b"", _end(found), _hostname(found))
+        elif found := _LEASE6.match(line):
+            try:
+                duid, iaid = bytes.fromhex(found["duid"]), int(found["iaid"], 16)
+                for leased in map(IPv6Network, found["all"].split()):
+                    model.dhcp6.leases[leased] = Lease6(location, leased, duid, iaid, _end(found), _hostname(found))
+            except ValueError:
+                model.note(location, "", "malformed lease, skipped", Severity.SERVICE)
+
+
+def _end(lease: re.Match[str]) -> int | None:
+    return None if lease["end"] == "-1" else int(lease["end"])
+
+
+def _hostname(lease: re.Match[str]) -> bytes:
+    name = lease["name"] if lease["name"] != "-" and not lease["name"].startswith(_BROKEN) else ""
+    return _ESCAPED.sub(lambda char: bytes((int(char[1], 16),)), name.encode())

@@ -6,21 +6,21 @@ import shlex
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address
 from pathlib import Path
 
 from ..model import NO_EQUIVALENT
 from ..options import is_address
-from ..report import Severity
+from ..report import Location, Severity
 from .config import Dnsmasq
+from .odhcpd import Odhcpd
 from .uci import Section, parse
 
 LEASE_FILE = "/tmp/dhcp.leases"
 _DEFAULT_START, _DEFAULT_LIMIT, _DEFAULT_LEASE = "100", "150", "12h"
 _DEFAULT_MASK = "255.255.255.0"
 _MAX_ALIASES = 8  # in a chain of "@NAME" devices, which may be a loop
-_IPV6_OPTIONS = ("dhcpv6", "ra", "ndp", "duid", "hostid")
-_ODHCPD = "not imported; odhcpd keeps serving DHCPv6 and router advertisements beside ddhcp"
+_ODHCPD = "odhcpd keeps serving router advertisements and neighbour discovery beside ddhcp"
 _BROADCAST_TAG = "needs-broadcast"
 _VALUES = {
     "domain": "domain", "leasefile": "dhcp-leasefile", "port": "port", "dhcphostsfile": "dhcp-hostsfile",
@@ -53,12 +53,14 @@ class OpenWrt:
     dnsmasq: Dnsmasq
     _sections: list[Section] = field(default_factory=list)
     _interfaces: dict[str, Section] = field(default_factory=dict)
+    _globals: Section = field(default_factory=lambda: Section(Location(""), "globals", ""))
 
     def read(self, text: str, name: str) -> None:
         """Read an OpenWrt UCI configuration file."""
         sections = parse(text, name, self.dnsmasq.model)
         interfaces = {each.name: each for each in sections if each.kind == "interface"}
         self._interfaces |= interfaces
+        self._globals = next((each for each in sections if each.kind == "globals" and interfaces), self._globals)
         self._sections += [each for each in sections if each.kind in _SECTIONS or not interfaces]
 
     def finish(self) -> None:
@@ -75,12 +77,21 @@ class OpenWrt:
             if not (is_off or section.get("instance") in disabled or section.kind in _NO_EFFECT_SECTIONS):
                 self._translate(section)
         model.lease_file = model.lease_file or LEASE_FILE
-        self.dnsmasq.disabling += ["uci commit dhcp", "reload_config"]
+
+    def finish_odhcpd(self) -> None:
+        """Import DHCPv6, which needs the result of ``dnsmasq.finish()``."""
+        odhcpd = Odhcpd(self.dnsmasq, self._sections, self._interfaces, self._globals, self._device)
+        for section, address in odhcpd.read():
+            self._advise_disabling(section, "dhcpv6", address)
+        self.dnsmasq.switch_off.commands |= dict.fromkeys(("uci commit dhcp", "reload_config"))
+
+    def _advise_disabling(self, section: Section, service: str, address: IPv4Address | IPv6Address) -> None:
+        at = [each for each in self._sections if each.kind == "dhcp"].index(section)
+        command = "uci set " + shlex.quote(f"dhcp.{section.name or f'@dhcp[{at}]'}.{service}=disabled")
+        self.dnsmasq.switch_off.commands[command] = address
 
     def _note_ipv6(self, section: Section) -> None:
-        if section.kind == "boot6":
-            self.dnsmasq.keeps_ipv6(section.location, "config boot6", _ODHCPD)
-        for key in filter(section.is_on, _IPV6_OPTIONS):  # "ignore" switches off only DHCPv4
+        for key in filter(section.is_on, ("ra", "ndp")):  # "ignore" switches off only DHCPv4
             self.dnsmasq.keeps_ipv6(section.locations[key], f"option {key} {section.get(key)}", _ODHCPD)
 
     def _translate(self, section: Section) -> None:
@@ -121,7 +132,7 @@ class OpenWrt:
     def _odhcpd(self, section: Section) -> None:
         if section.is_on("maindhcp"):  # it then serves DHCPv4 from the same sections
             self.dnsmasq.model.lease_file = section.get("leasefile")
-            cause = "read as settings of dnsmasq; odhcpd's dns, domain and ntp lists are not imported"
+            cause = "read as settings of dnsmasq; odhcpd's dns, domain and ntp lists are not imported for DHCPv4"
             self.dnsmasq.model.note(section.location, "option maindhcp", cause)
 
     def _is_served(self, pool: Section, name: str) -> bool:
@@ -150,14 +161,14 @@ class OpenWrt:
     def _device(self, name: str, aliases: int = _MAX_ALIASES) -> str:
         """Return the device of a logical interface, or "" if neither the files nor this machine tell."""
         section = self._interfaces.get(name)
-        if section is None or not section.words("ipaddr") or section.get("type") == "bridge":
+        if section is None or not (section.get("ipaddr") or section.get("ip6addr")) or section.get("type") == "bridge":
             return f"br-{name}"
         device = section.get("device") or section.get("ifname")
         if device.startswith("@"):
             parent, dot, vlan = device[1:].partition(".")
             return self._device(parent, aliases - 1) + dot + vlan if aliases else ""
         # A radio joins its network from /etc/config/wireless, and gets its device name at run time.
-        address = section.words("ipaddr")[0].partition("/")[0]
+        address = section.get("ipaddr").partition(" ")[0].partition("/")[0]
         return device or (self.dnsmasq.host_network.interface_in(IPv4Network(address)) if is_address(address) else "")
 
     def _address(self, name: str) -> IPv4Interface:
@@ -195,10 +206,7 @@ class OpenWrt:
         fields = f"set:{tag},{network[first]},{end},{network.netmask},{section.get('leasetime', _DEFAULT_LEASE)}"
         self._emit(section, "dhcp-range", *(f"tag:{each}" for each in section.words("tag")), fields)
         self._options(section, tag)
-        at = [each for each in self._sections if each.kind == "dhcp"].index(section)
-        self.dnsmasq.disabling.append(
-            "uci set " + shlex.quote(f"dhcp.{section.name or f'@dhcp[{at}]'}.dhcpv4=disabled")
-        )
+        self._advise_disabling(section, "dhcpv4", address.ip)
 
     def _options(self, section: Section, tag: str) -> None:
         is_forced = section.kind != "dhcp" and section.is_on("force")  # in a pool, it means "ignore other servers"

@@ -48,7 +48,10 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
         dnsmasq.read_line(_location(text, name, key), line)
     for key in sorted(dhcp.keys() - NO_EFFECT):
         dnsmasq.model.note(_location(text, name, f"dhcp.{key}"), key, NO_EQUIVALENT)
-    dnsmasq.disabling = ["pihole-FTL --config dhcp.active false"]
+    dnsmasq.switch_off.commands["pihole-FTL --config dhcp.active false"] = None
+    if not dnsmasq.model.dhcp6.is_wanted and any(key == "dhcp.ipv6" for key, _ in lines):
+        cause = "Pi-hole stops DHCPv6 and router advertisements together with DHCPv4; import both families"
+        dnsmasq.model.note(_location(text, name, "dhcp.ipv6"), "ipv6 = true", cause, Severity.SERVICE)
 
 
 def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any], interface: str) -> list[tuple[str, str]]:

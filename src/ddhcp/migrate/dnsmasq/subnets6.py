@@ -7,16 +7,18 @@ from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from ipaddress import IPv6Address, IPv6Network
 
+from ...dhcp6.options import option_text
 from ..conditions import ALWAYS, Atom, Test, any_of, negate
 from ..host_network import HostNetwork
 from ..ipv6.lifetimes import Lifetimes
-from ..ipv6.options import DNS_SERVERS, REFRESH_TIME, pack_spaces
+from ..ipv6.options import DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, pack_spaces
 from ..model import Host, Host6, ImportModel, Pool6, Subnet6
 from ..options import LEASE_TIME
 from ..report import Location, Severity
 from ..rules import DENY, INFINITE_S, TIMES, UNSET, IncompleteAddresses, Parameters, Rule, combine
 from .options6 import Addresses
-from .ranges6 import DEFAULT_LEASE_S, LINK_BITS, Range6, radvd_lines
+from .radvd import Link, RaParameters, radvd_lines
+from .ranges6 import DEFAULT_LEASE_S, LINK_BITS, Range6
 from .subnets import MIN_LEASE_S, PROTOCOL_TAG, Service
 from .tags import Tagged, Tags, matches, select
 
@@ -34,6 +36,7 @@ class Service6:
     ranges: list[Range6] = field(default_factory=list)
     options: list[Tagged] = field(default_factory=list)
     flags: list[Tagged] = field(default_factory=list)
+    ra_parameters: list[RaParameters] = field(default_factory=list)
     advertises: bool = False
 
 
@@ -44,10 +47,13 @@ class SubnetBuilder6:
         self._service, self._has_dns, self._model, self._host_network = service, shared.has_dns, model, host_network
         self._networks: _Ranges = {}
         self._interfaces: dict[IPv6Network, str] = {}
-        self._imported: list[Range6] = []  # the ranges that ddhcp takes over
+        self._placed: list[tuple[Range6, IPv6Address]] = []  # the given ranges, each with an address in its network
 
-    def build(self) -> list[Range6]:
-        """Group dnsmasq's ranges by network and evaluate the settings for each. Return those that ddhcp takes over."""
+    def build(self) -> list[tuple[Range6, IPv6Address]]:
+        """Group dnsmasq's ranges by network and evaluate the settings for each.
+
+        Return those that ddhcp or radvd takes over, each with an address in its network.
+        """
         dhcp6, tags = self._model.dhcp6, self._service.tags
         dhcp6.derive = _derive
         dhcp6.class_names |= {condition: tag for tag, condition in reversed(list(tags.evaluate(()).items()))}
@@ -56,12 +62,9 @@ class SubnetBuilder6:
         for network, ranges in self._networks.items():
             if serving := [each for each in ranges if each.serves_dhcp]:
                 dhcp6.subnets.append(self._subnet(network, serving))
-        links = Counter(each.link for each in dhcp6.subnets if each.pools)
-        for subnet in (each for each in dhcp6.subnets if each.pools and links[each.link] > 1):
-            cause = "a client now gets an address from only one of the prefixes on its link; offer the others by SLAAC"
-            self._model.note(subnet.location, subnet.network, cause, Severity.SERVICE)
-        self._advise_radvd()
-        return self._imported
+        note_several_prefixes(self._model)
+        has_radvd = self._advise_radvd()
+        return [(each, address) for each, address in self._placed if each.serves_dhcp or has_radvd]
 
     def _place(self, given: Range6) -> None:
         """Add a range to its network, or to that of each address which its constructor matches."""
@@ -75,13 +78,13 @@ class SubnetBuilder6:
                 "ddhcp sends no router advertisements; leave them to dnsmasq where it serves no DHCPv6, or run radvd"
             )
             note(given.location, given.text, cause, Severity.SERVICE if given.serves_dhcp else Severity.OPERATION)
+        self._placed += [(given, each.first) for each, _ in found[:1]]
         if not given.serves_dhcp:
             return
         if not found:
             cause = "not imported, as the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/64"
             note(given.location, given.text, cause, Severity.SERVICE)
             return
-        self._imported.append(given)
         if given.constructor:
             cause = "the prefix is now fixed as the interface has it today; edit the subnet if your provider changes it"
             note(given.location, given.text, cause, Severity.SERVICE)
@@ -174,27 +177,56 @@ class SubnetBuilder6:
             return [each for each in on_link if each.packed[0] == _UNIQUE_LOCAL.packed[0]][:1]
         return [each for each in on_link if each.is_link_local][:1] if address == _LINK_LOCAL else [address]
 
-    def _advise_radvd(self) -> None:
+    def _advise_radvd(self) -> bool:
+        """Add a radvd.conf to the next steps if ddhcp takes over a range that dnsmasq advertises. Return whether so."""
         links: dict[str, _Ranges] = {}
         for network, ranges in self._networks.items():
-            if self._service.advertises or any(each.has_slaac for each in ranges):
-                links.setdefault(self._interfaces[network] or f"IFACE{len(links) + 1}", {})[network] = ranges
-        lines = [line for name, networks in links.items() for line in radvd_lines(name, networks, self._dns(networks))]
-        if lines and self._imported:
-            step = (
-                "dnsmasq stops its router advertisements for the ranges that you remove, and IPv6 clients then lose "
-                "their default route. Install radvd first, with this in /etc/radvd.conf:"
-            )
-            self._model.dhcp6.next_steps[step] = lines
+            if advertised := [each for each in ranges if self._service.advertises or each.has_slaac]:
+                links.setdefault(self._interfaces[network] or f"IFACE{len(links) + 1}", {})[network] = advertised
+        if not any(each.serves_dhcp for link in links.values() for ranges in link.values() for each in ranges):
+            return False
+        step = (
+            "dnsmasq stops its router advertisements for the ranges that you remove, and IPv6 clients then lose "
+            "their prefix and default route. Install radvd first, with this in /etc/radvd.conf:"
+        )
+        self._model.dhcp6.next_steps[step] = [line for each in links.items() for line in radvd_lines(self._link(*each))]
+        return True
 
-    def _dns(self, networks: _Ranges) -> list[IPv6Address]:
-        """Return the DNS servers that clients without tags get on a link."""
+    def _link(self, interface: str, networks: _Ranges) -> Link:
+        """Describe the advertisements on an interface. They carry the DNS options of clients without tags."""
         network, ranges = next(iter(networks.items()))
-        assigned = self._service.tags.evaluate((x, ALWAYS) for x in (self._interfaces[network], *ranges[0].sets))
-        rules = select(self._settings(ranges[0].location, ranges), assigned)
-        values = [rule.value for rule in rules if rule.key == DNS_SERVERS and rule.condition == ALWAYS]
-        given = values[-1] if values and isinstance(values[-1], Addresses) else ()
-        return list(dict.fromkeys(address for each in given for address in self._own(each, network)))
+        names = (interface, *(tag for each in networks.values() for one in each for tag in one.sets))
+        rules = select(self._service.options, self._service.tags.evaluate((name, ALWAYS) for name in names))
+        values = {rule.key: rule.value for rule in rules if rule.condition == ALWAYS}
+        own = self._own(_LINK_LOCAL, network) or self._own(_GLOBAL, network)
+        given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
+        servers = [x for each in given for x in self._own(each, network)] if isinstance(given, Addresses) else []
+        search = values.get(DOMAIN_SEARCH)
+        domains = option_text(DOMAIN_SEARCH, search).split(", ") if isinstance(search, bytes) else []
+        matching = [each for each in self._service.ra_parameters if fnmatchcase(interface, each.pattern)]
+        if not self._interfaces[network] and self._service.ra_parameters:
+            cause = "the interface is unknown, so radvd.conf may lack its ra-param; pass --address ADDRESS%IFACE/64"
+            self._model.note(ranges[0].location, network, cause)
+        parameters = matching[-1] if matching else RaParameters(ranges[0].location)
+        mtu = self._mtu(interface, parameters)
+        return Link(interface, networks, parameters, mtu, list(dict.fromkeys(servers)), domains)
+
+    def _mtu(self, interface: str, parameters: RaParameters) -> int:
+        if parameters.mtu.isdecimal() or parameters.mtu.lower() == "off":
+            return int(parameters.mtu) if parameters.mtu.isdecimal() else 0
+        mtu = self._host_network.mtus.get(parameters.mtu or interface, 0)
+        if parameters.mtu and not mtu:
+            cause = "the MTU of this interface is unknown; set AdvLinkMTU in radvd.conf"
+            self._model.note(parameters.location, parameters.mtu, cause)
+        return mtu
+
+
+def note_several_prefixes(model: ImportModel) -> None:
+    """Report the links on which the old server leased an address from each of several prefixes."""
+    links = Counter(each.link for each in model.dhcp6.subnets if each.pools)
+    for subnet in (each for each in model.dhcp6.subnets if each.pools and links[each.link] > 1):
+        cause = "a client now gets an address from only one of the prefixes on its link; offer the others by SLAAC"
+        model.note(subnet.location, subnet.network, cause, Severity.SERVICE)
 
 
 def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> Host6:

@@ -58,6 +58,8 @@ class Dialect6(Dialect):
 
 def _in_user_class(atom: Atom) -> Condition:
     """Look for a text anywhere in the user classes, since a length precedes each of them."""
+    if atom.field == USER_CLASS and (atom.offset or atom.test is Test.ENDS):
+        raise ValueError(_UNSUPPORTED)
     return replace(atom, test=Test.CONTAINS) if atom.field == USER_CLASS and atom.value else atom
 
 

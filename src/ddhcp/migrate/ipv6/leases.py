@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from ...core import NodeConfig
 from ...core.definitions.slot_plan import SlotPlan
 from ...core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
 from ...core.ipv6.prefix import Prefix
@@ -58,12 +59,16 @@ def _is_in_pool(lease: Lease6, slots: SlotPlan) -> bool:
 
 def note_new_server(model: ImportModel) -> None:
     """Report that DHCPv6 clients meet another server."""
-    cause = "the server's DUID changes: DHCPv6 clients get no answer to Renew, and keep their leases by Rebind at T2"
+    cause = (
+        "the server's DUID changes unless you set dhcp.server-duid: DHCPv6 clients get no answer to Renew, and keep "
+        "their leases by Rebind at T2"
+    )
     model.note(Location(""), "", cause, Severity.OPERATION)
 
 
-def report(model: ImportModel, slots: SlotPlan | None, now: float) -> None:
+def report(model: ImportModel, config: NodeConfig, now: float) -> None:
     """Report the running leases that their clients will lose. ``now`` is wall-clock time."""
+    slots, duid = config.policy.slots, model.dhcp6.server_duid
     leases = [x for x in model.dhcp6.leases.values() if not x.is_declined and (x.ends_at is None or x.ends_at > now)]
     if slots is None:
         if leases:
@@ -79,5 +84,8 @@ def report(model: ImportModel, slots: SlotPlan | None, now: float) -> None:
         counts[identity_of(lease)] += 1
         if counts[identity_of(lease)] > 1:
             model.note(lease.location, text, _SECOND, Severity.SERVICE)
-    if counts:
+    if counts and duid and duid != config.server_duid:
+        step = "To answer the DHCPv6 clients that renew with the old server, add to the table [dhcp]:"
+        model.next_steps[step] = [f'server-duid = "{duid.hex(":")}"']
+    elif counts and not config.server_duid:
         note_new_server(model)

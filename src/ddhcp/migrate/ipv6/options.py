@@ -103,9 +103,9 @@ def pack_spaces(parameters: Parameters, containers: Mapping[str, int]) -> None:
     """Encode sub-options into option 17 (RFC 8415 21.17), or into the option that ``containers`` names for a space."""
     for space in spaces_of(parameters):
         if space in containers:
-            code, packed = containers[space], encapsulate(parameters, space, WIDTH)
+            code, packed = containers[space], encapsulate(parameters, space, WIDTH, WIDTH)
         elif (enterprise := enterprise_of(space)) is not None:
-            code, packed = VENDOR_OPTIONS, _of_vendor(enterprise, encapsulate(parameters, space, WIDTH))
+            code, packed = VENDOR_OPTIONS, _of_vendor(enterprise, encapsulate(parameters, space, WIDTH, WIDTH))
         else:
             continue
         parameters[code] = first_set(parameters.get(code, UNSET), packed)

@@ -7,14 +7,13 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 
-from ..conditions import (
-    NEVER,
-)
-from ..expressions import Dialect
+from ...core.policy import OWN_OPTIONS
+from ..conditions import NEVER, UNSUPPORTED, atoms
+from ..expressions import Dialect, Template
 from ..files import Files
 from ..host_network import HostNetwork
 from ..model import Host, ImportModel, Subnet, SubnetIndex
-from ..options import CLIENT_ID, HOST_NAME, PARAMETER_LIST, SERVER_ID, is_address, is_true, option_rule
+from ..options import CLIENT_ID, HOST_NAME, PARAMETER_LIST, SERVER_ID, SUBNET_MASK, is_address, is_true
 from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
@@ -23,17 +22,21 @@ from ..rules import (
     NEXT_SERVER,
     SERVER_NAME,
     AlwaysSend,
+    Key,
     Parameters,
+    Rule,
 )  # fmt: skip
-from . import keywords, scopes
-from .options import SITE_SPACE, VENDOR_SPACE, Options, octets
+from . import keywords, references, scopes
+from .options import DHCPV6_SPACE, SITE_SPACE, VENDOR_SPACE, Options, octets
 from .reader import Reader, argument, known_clients
+from .references import DECLARED_NAME, RESERVED_NAME, VARIABLE, Computed
 from .scopes import ClassScope, HostScope, PoolScope, Scope
 from .syntax import Quoted, Statement
 
 LEASE_FILE = "/var/lib/dhcp/dhcpd.leases"
 
-_TEXTS = {"filename": BOOT_FILE, "server-name": SERVER_NAME, "ddns-domainname": DNS_DOMAIN}
+_BOOT_TEXTS = {"filename": BOOT_FILE, "server-name": SERVER_NAME}
+_TEXTS = _BOOT_TEXTS | {"ddns-domainname": DNS_DOMAIN}
 _FLAGS = {"always-broadcast": BROADCAST, "use-host-decl-names": scopes.NAME_HOSTS, "ddns-updates": scopes.DDNS_UPDATES}
 _SWITCHES = {"ignore-client-uids": "ignore-client-id", "echo-client-id": "echo-client-id"}
 
@@ -43,13 +46,14 @@ class Isc4(Reader):
 
     def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
         self._options = Options()
-        super().__init__(model, files, Dialect(self._options.code, known_clients, is_kea=False))
+        super().__init__(model, files, Dialect(self._options.field, known_clients, is_kea=False))
         self._host_network = host_network
         self._subnets: dict[Subnet, Scope] = {}
         self._hosts: list[HostScope] = []
         self._space_values: dict[str, Location] = {}  # the first value in each option space
         self._selected_spaces = set[str]()
         self._for_dhcpv6: list[tuple[Location, str]] = []
+        self._referred = set[Key]()  # what computed values refer to
         self._handlers |= {
             **dict.fromkeys(_TEXTS, self._text), **dict.fromkeys(_FLAGS, self._flag),
             **dict.fromkeys(_SWITCHES, self._server_switch), **dict.fromkeys(scopes.LEASE_TIMES, self._time),
@@ -59,6 +63,7 @@ class Isc4(Reader):
             "pool": self._pool, "range": self._range, "host": self._host, "host-identifier": self._host_identifier,
             "uid": self._host_identifier, "fixed-address": self._fixed_address, "authoritative": self._authoritative,
             "not": self._authoritative, "lease-file-name": self._lease_file, "failover": self._failover,
+            "set": self._variable,
         }  # fmt: skip
 
     def _ipv6(self, statement: Statement) -> None:
@@ -70,13 +75,10 @@ class Isc4(Reader):
         words, name = statement.words, statement.words[1].lower().removeprefix("dhcp.")
         space, _, short_name = name.rpartition(".")
         if name == "space":
-            if self._options.declare_wide(statement):
-                self._ipv6(statement)
-            elif re.search(r"width [024]", statement.text().lower()):
-                raise ValueError("sub-options are encoded with one byte each for code and length")
+            self._options.declare(statement)
         elif space == "server":  # OMAPI's spelling of a parameter
             self._statement(Statement(statement.line, [short_name, *words[2:]]))
-        elif space in ("dhcp6", "vsio") or self._options.is_wide(space):
+        elif space in ("dhcp6", "vsio"):
             self._ipv6(statement)
         elif words[2].lower() == "code" and words[4:5] == ["="]:
             self._options.define(statement)
@@ -93,12 +95,44 @@ class Isc4(Reader):
             self._set(scopes.NAME_HOSTS, True)
         else:
             resolve = partial(self._resolve, statement)
-            data = self._constant(statement, 3) if is_computed else self._options.value(name, statement, resolve)
-            if code == CLIENT_ID and not space:
+            data = self._computed(statement, 3) if is_computed else self._options.value(name, statement, resolve)
+            if isinstance(data, Computed):
+                self._set(self._key_of_option(name), data)
+            elif code == CLIENT_ID and not space:
                 self._inside(HostScope).host.client_ids.append(data)
             else:
-                self._scope.rules.append(replace(option_rule(code, data, space), condition=self._condition))
-                self._space_values.setdefault(space, self._location(statement))
+                self._scope.rules.append(replace(self._options.rule(name, data), condition=self._condition))
+            self._space_values.setdefault(space, self._location(statement))
+
+    def _computed(self, statement: Statement, start: int) -> bytes | Computed:
+        value = self._evaluate(statement, start)
+        if not isinstance(value, Template):
+            return self._dialect.data(value)
+        parts = tuple(part if isinstance(part, bytes) else self._key_of(part) for part in value.parts)
+        self._referred.update(part for part in parts if not isinstance(part, bytes))
+        return Computed(parts)
+
+    def _key_of(self, reference: str) -> Key:
+        name = reference.removeprefix("config-option ")
+        if name == reference:
+            return VARIABLE + name
+        parameters = {"server.next-server": NEXT_SERVER} | {f"server.{word}": key for word, key in _BOOT_TEXTS.items()}
+        return parameters.get(name) or self._key_of_option(name.removeprefix("dhcp."))
+
+    def _key_of_option(self, name: str) -> Key:
+        key = self._options.rule(name, b"").key
+        if key in (*OWN_OPTIONS, SUBNET_MASK, CLIENT_ID):
+            raise ValueError("ddhcp cannot compute this option, or a value from it")
+        return key
+
+    def _variable(self, statement: Statement) -> None:
+        """Read ``set NAME = VALUE``. Most variables only feed the log, so an unknown value is reported at its use."""
+        name, variables = statement.words[1], self._dialect.variables
+        try:
+            self._set(VARIABLE + name, self._computed(statement, 3))
+            variables[name] = variables.get(name, True) and UNSUPPORTED not in atoms(self._condition)
+        except ValueError:
+            variables[name] = False
 
     def _parameter_list(self, statement: Statement) -> None:
         """Import ``option dhcp-parameter-request-list``, which is how dhcpd sends unrequested options."""
@@ -128,7 +162,7 @@ class Isc4(Reader):
 
     def _text(self, statement: Statement) -> None:
         if statement.words[1] == "=":
-            data = self._constant(statement, 2)
+            data = self._computed(statement, 2)
         else:
             word = argument(statement)
             data = word.data if isinstance(word, Quoted) else word.encode()
@@ -222,11 +256,17 @@ class Isc4(Reader):
         model.derive = self._derive
         model.ddns.enabled_at = self._ddns_at or model.ddns.enabled_at
         model.subnets += self._subnets
+        for host in self._hosts if self._referred & {DECLARED_NAME, HOST_NAME} else ():
+            host.rules += (Rule(DECLARED_NAME, host.name.encode()), *host.name_rules(RESERVED_NAME))
         model.hosts += (host for scope in self._hosts for host in scope.reservations())
         classes = {each: each.condition() for each in self._classes.values()}
         model.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
         for space, location in self._space_values.items():
-            if space and space not in self._selected_spaces and not self._options.is_encapsulated(space):
+            if not space or self._options.is_sent(space, self._selected_spaces):
+                continue
+            if self._options.space(space) == DHCPV6_SPACE:
+                self._for_dhcpv6.append((location, space))
+            else:
                 model.note(location, space, "no option encapsulates this space, so it is not sent")
         for location, text in () if model.dhcp6.subnets else self._for_dhcpv6:
             model.note(location, text, "a DHCPv6 setting; to import it, pass dhcpd6.conf too", Severity.OPERATION)
@@ -245,5 +285,6 @@ class Isc4(Reader):
         return found
 
     def _derive(self, parameters: Parameters) -> None:
+        references.resolve(parameters)
         self._options.derive(parameters)
         scopes.derive(parameters)

@@ -7,11 +7,11 @@ from ipaddress import IPv6Address, IPv6Network
 
 from ..conditions import NEVER, Atom, Test
 from ..files import Files
-from ..ipv6 import options
+from ..ipv6 import options, server_duid
 from ..ipv6.expressions import dialect6
 from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
 from ..model import NO_TEMPORARY, Host6, ImportModel, Pool6, Subnet6
-from ..options import is_true
+from ..options import encode_typed, is_true
 from ..report import Severity
 from ..rules import DNS_DOMAIN, INFINITE_S, TIMES, UNSET, Parameters, combine, restrict
 from . import keywords, scopes
@@ -47,7 +47,7 @@ class Isc6(Reader):
             "ddns-domainname": self._ddns_domain, "subnet6": self._subnet, "pool6": self._pool, "range6": self._range,
             "prefix6": self._prefixes, "host": self._host, "host-identifier": self._host_identifier,
             "uid": self._host_identifier, "fixed-address6": self._fixed_address, "fixed-prefix6": self._fixed_prefix,
-            "dhcpv6-lease-file-name": self._lease_file,
+            "dhcpv6-lease-file-name": self._lease_file, "server-duid": self._server_duid,
         }  # fmt: skip
 
     # --- parameters ---
@@ -89,6 +89,20 @@ class Isc6(Reader):
 
     def _lease_file(self, statement: Statement) -> None:
         self._model.dhcp6.lease_file = argument(statement)
+
+    def _server_duid(self, statement: Statement) -> None:
+        kind, *given = statement.words[1:]
+        if not given:  # only the type; dhcpd takes the rest from an interface
+            return
+        if kind.lower() == "en":
+            duid = server_duid.build(server_duid.ENTERPRISE, octets(given[1]), enterprise=int(given[0]))
+        elif given[0].lower() == "ethernet" and kind.lower() == "llt":
+            duid = server_duid.build(server_duid.LINK_LAYER_AND_TIME, octets(given[2]), time_s=int(given[1]))
+        elif given[0].lower() == "ethernet":
+            duid = server_duid.build(server_duid.LINK_LAYER, octets(given[1]))
+        else:
+            duid = server_duid.checked(encode_typed("uint16", kind) + octets(given[0]))
+        self._model.dhcp6.server_duid = duid
 
     # --- declarations ---
 

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Set
 from functools import partial
 from ipaddress import IPv4Address
 from itertools import cycle
+from typing import NamedTuple
 
-from ...dhcp import Kind
+from ...dhcp import BY_ENTERPRISE, Kind
+from ..conditions import suboption_field
 from ..options import (
     DOMAIN_SEARCH,
+    MAX_BYTES,
     RAW,
+    RELAY_AGENT,
     VENDOR_CLASS,
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
@@ -19,17 +23,29 @@ from ..options import (
     encode,
     encode_typed,
     kind_of,
+    option_rule,
     parse_hex,
 )
-from ..rules import UNSET, Key, Parameters, Suboption, add_vendor, combine, encapsulate, first_set, spaces_of
+from ..rules import UNSET, Parameters, Rule, Suboption, combine, encapsulate, first_set, spaces_of
 from .syntax import Quoted, Statement
 
 VENDOR_SPACE, SITE_SPACE = "vendor-option-space", "site-option-space"
 _TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
 _SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
-_ENTERPRISES = "vendor"  # the space of option 125, whose codes are enterprise numbers
+_AGENT_CODES = {"agent-id": 3, "docsis-device-class": 4, "link-selection": 5, "subscriber-id": 6, "relay-port": 19}
+_WIDTH = re.compile(r"(code|length) width (\S+)")
 _UNFINISHED_HEX = re.compile(r"(?:[0-9a-fA-F]{1,2}:)+")  # it continues on the next line
 _SITE_CODES = range(128, 255)
+
+
+class Space(NamedTuple):
+    """The sizes of the codes and lengths in an option space, in bytes."""
+
+    code_bytes: int = 1
+    length_bytes: int = 1
+
+
+DHCPV6_SPACE, _BY_ENTERPRISE = Space(2, 2), Space(4, 1)
 
 
 class Options:
@@ -38,38 +54,77 @@ class Options:
     def __init__(self) -> None:
         # dhcpd still has the captive portal at the code of RFC 7710.
         self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}
-        self._containers: dict[str, Key] = {}  # the option that encapsulates each space
-        self._wide_spaces = set[str]()
+        self._defined |= {f"agent.{name}": (code, "string") for name, code in _AGENT_CODES.items()}
+        # The option that encapsulates each space.
+        self._containers: dict[str, int | Suboption] = {"vendor": VENDOR_IDENTIFYING, "vendor-class": 124}
+        self._spaces = dict.fromkeys(self._containers, _BY_ENTERPRISE)
 
-    def declare_wide(self, statement: Statement) -> bool:
-        """Read ``option space NAME``, and return whether its codes and lengths have two bytes, as in DHCPv6."""
-        if is_wide := is_wide_space(statement):
-            self._wide_spaces.add(statement.words[2].lower())
-        return is_wide
+    def declare(self, statement: Statement) -> None:
+        """Read ``option space NAME``. Raises ValueError."""
+        self._spaces[statement.words[2].lower()] = space_of(statement)
 
-    def is_wide(self, space: str) -> bool:
-        """Return whether an option space is one for DHCPv6."""
-        return space in self._wide_spaces
+    def space(self, name: str) -> Space:
+        """Return the format of an option space."""
+        return self._spaces.get(name, Space())
 
     def define(self, statement: Statement) -> None:
         """Read dhcpd's option definition ``option NAME code N = TYPE``. Raises ValueError."""
         name, code, kind = statement.words[1].lower(), int(statement.words[3]), statement.text(5).lower()
-        if not 0 <= code <= (0xFFFFFFFF if name.startswith(f"{_ENTERPRISES}.") else 255):
-            raise ValueError("option codes range from 0 to 255")
-        self._defined[name] = code, kind
+        space = name.rpartition(".")[0]
+        if not 0 <= code < (limit := 1 << 8 * self.space(space).code_bytes):
+            raise ValueError(f"option codes range from 0 to {limit - 1}")
         if kind.startswith("encapsulate "):
-            space = name.rpartition(".")[0]
-            self._containers[kind.split()[1].strip('"')] = Suboption(space, code) if space else code
+            inner = kind.split()[1].strip('"')
+            if inner in self._around(space):
+                raise ValueError("an option space cannot contain itself")
+            self._containers[inner] = Suboption(space, code) if space else code
+        self._defined[name] = code, kind
 
-    def is_encapsulated(self, space: str) -> bool:
-        """Return whether an option is defined to contain an option space."""
-        return space in self._containers
+    def _around(self, space: str) -> list[str]:
+        """Return a space and those that contain it, from the inside out."""
+        spaces = [space]
+        while isinstance(container := self._containers.get(spaces[-1]), Suboption):
+            spaces.append(container.space)
+        return spaces
+
+    def is_sent(self, space: str, selected: Set[str]) -> bool:
+        """Return whether a space is inside an option, or inside one of the ``selected`` vendor and site spaces."""
+        spaces = self._around(space)
+        return spaces[-1] in self._containers or not selected.isdisjoint(spaces)
 
     def code(self, name: str) -> int:
         """Return an option's code within its option space. Raises ValueError."""
-        if name not in self._defined and "." in name:
+        if name in self._defined:
+            return self._defined[name][0]
+        if name.startswith("fqdn."):
+            raise ValueError("ddhcp builds option 81 itself, as the settings in [ddns] say")
+        if "." in name:
             raise ValueError("the file does not define this sub-option")
-        return self._defined[name][0] if name in self._defined else code_of(name)
+        return code_of(name)
+
+    def field(self, name: str) -> int | str:
+        """Return the field of a request that an expression reads as an option. Raises ValueError."""
+        name = name.removeprefix("dhcp.")
+        space, codes = name.rpartition(".")[0], [self.code(name)]
+        if not space:
+            return codes[0]
+        if space == "agent":
+            return suboption_field(RELAY_AGENT, *codes)
+        for each in self._around(space):
+            container = self._containers.get(each)
+            if container is None or self.space(each) != (_BY_ENTERPRISE if container in BY_ENTERPRISE else Space()):
+                raise ValueError("ddhcp cannot test this sub-option")
+            codes.insert(0, container if isinstance(container, int) else container.code)
+        return suboption_field(*codes)
+
+    def rule(self, name: str, data: bytes) -> Rule:
+        """Build the rule that sets an option. Raises ValueError."""
+        space = name.rpartition(".")[0]
+        if not space:
+            return option_rule(self.code(name), data)
+        if len(data) > (0xFF if self.space(space).length_bytes == 1 else MAX_BYTES):
+            raise ValueError("the value is too long for an option")
+        return Rule(Suboption(space, self.code(name)), data)
 
     def value(self, name: str, statement: Statement, resolve: Callable[[str], list[IPv4Address]]) -> bytes:
         """Encode the value of ``option NAME VALUE`` by its declared type. Raises ValueError."""
@@ -91,15 +146,13 @@ class Options:
 
     def derive(self, parameters: Parameters) -> None:
         """Encode the sub-options of each dhcpd option space into its encapsulating option, such as option 43."""
-        for space, key in sorted(self._containers.items(), key=lambda each: isinstance(each[1], int)):
-            packed = encapsulate(parameters, space)
-            if isinstance(key, Suboption) and key.space == _ENTERPRISES:
-                parameters[VENDOR_IDENTIFYING] = add_vendor(parameters.get(VENDOR_IDENTIFYING, UNSET), key.code, packed)
-            else:
-                parameters[key] = first_set(parameters.get(key, UNSET), packed)
+        for space in sorted(self._containers, key=lambda each: -len(self._around(each))):
+            if space in spaces_of(parameters):
+                outer, packed = self._containers[space], encapsulate(parameters, space, *self.space(space))
+                parameters[outer] = first_set(parameters.get(outer, UNSET), packed)
         vendor, site = parameters.pop(VENDOR_SPACE, UNSET), parameters.pop(SITE_SPACE, UNSET)
         for space in spaces_of(parameters):
-            chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space))
+            chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space, *self.space(space)))
             parameters[VENDOR_SPECIFIC] = first_set(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)
         for key in list(parameters):
             if isinstance(key, Suboption) and key.code in _SITE_CODES:
@@ -107,9 +160,12 @@ class Options:
                 parameters[key.code] = first_set(chosen, parameters.get(key.code, UNSET))
 
 
-def is_wide_space(statement: Statement) -> bool:
-    """Return whether ``option space NAME`` declares codes and lengths of two bytes."""
-    return "code width 2 length width 2" in statement.text().lower()
+def space_of(statement: Statement) -> Space:
+    """Return the format that ``option space NAME`` declares. Raises ValueError."""
+    widths = {"code": "1", "length": "1"} | dict(_WIDTH.findall(statement.text(3).lower()))
+    if widths["code"] not in ("1", "2", "4") or widths["length"] not in ("1", "2"):
+        raise ValueError("a code has 1, 2 or 4 bytes, and a length 1 or 2")
+    return Space(int(widths["code"]), int(widths["length"]))
 
 
 def typed_words(kind: str, statement: Statement) -> list[tuple[str, str]]:

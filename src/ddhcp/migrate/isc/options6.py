@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..ipv6 import options
 from ..rules import Rule
-from .options import encode_word, is_wide_space, typed_words
+from .options import DHCPV6_SPACE, encode_word, space_of, typed_words
 from .syntax import Statement
 
 TOP, _ENTERPRISES = "dhcp6", "vsio"  # the codes of the second space are enterprise numbers
@@ -33,7 +33,7 @@ class Options6:
 
     def declare_space(self, statement: Statement) -> None:
         """Read ``option space NAME``."""
-        if is_wide_space(statement):
+        if space_of(statement) == DHCPV6_SPACE:
             name = statement.words[2].lower()
             self._spaces.setdefault(name, name)
 

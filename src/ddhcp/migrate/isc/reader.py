@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from ..conditions import ALWAYS, DECLARED, NEVER, UNSUPPORTED, Condition, all_of, any_of, negate
-from ..expressions import Dialect
+from ..expressions import Dialect, Value
 from ..files import Files, locate
 from ..model import NO_EQUIVALENT, ImportFailed, ImportModel, Zone
 from ..options import hardware
@@ -157,10 +157,13 @@ class Reader:
     # --- parameters ---
 
     def _constant(self, statement: Statement, start: int) -> bytes:
+        return self._dialect.data(self._evaluate(statement, start))
+
+    def _evaluate(self, statement: Statement, start: int) -> Value:
         text = statement.expression(start)
         if isinstance(self._scope, HostScope):
             text = text.replace("host-decl-name", f'"{self._scope.name}"')
-        return self._dialect.data(self._dialect.evaluate(text))
+        return self._dialect.evaluate(text)
 
     def _time(self, statement: Statement) -> None:
         text = argument(statement).lower()

@@ -98,11 +98,19 @@ class HostScope(Scope):
     def reservations(self) -> list[Host]:
         """Return one reservation per fixed address of a dhcpd host declaration."""
         host = replace(self.host, scopes=[rules for each in self.chain() for rules in (each.repeated, each.rules)])
+        host.hostname = self.name if self._is_named_by_declaration() else ""
+        return [replace(host, address=address) for address in self.addresses] or [host]
+
+    def name_rules(self, key: str) -> list[Rule]:
+        """Return rules that set another parameter to the name which the declaration gives its host."""
+        if self._is_named_by_declaration():
+            return [Rule(key, self.name.encode())]
+        return [replace(x, key=key) for x in self.rules if x.key == HOST_NAME and isinstance(x.value, bytes)]
+
+    def _is_named_by_declaration(self) -> bool:
         rules = self.rules_outside([])
         naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
-        if naming and naming[-1] and not any(rule.key == HOST_NAME for rule in rules):
-            host.hostname = self.name
-        return [replace(host, address=address) for address in self.addresses] or [host]
+        return bool(naming and naming[-1]) and not any(rule.key == HOST_NAME for rule in rules)
 
 
 def link_of(scope: Scope) -> tuple[str, str]:

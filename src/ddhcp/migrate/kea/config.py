@@ -165,17 +165,22 @@ class Kea4(KeaServer):
     def _add_host(self, host: Host, subnets: list[Subnet], *, is_global: bool) -> None:
         """Import a Kea reservation, once for each FQDN that the DDNS suffixes of its subnets give it.
 
-        A subnet's reservation overrides a global one.
+        A subnet's reservation overrides a global one. On other links than that of its address, a global reservation
+        still gives its name, options and classes.
         """
-        identity, by_name = host.identity, dict[str, list[Subnet]]()
+        identity, variants = host.identity, dict[tuple[str, IPv4Address | None], list[Subnet]]()
         home = [each for each in subnets if host.address and host.address in each.network]
-        for subnet in home or subnets:
+        away = [each for each in subnets if home and each.link != home[0].link]
+        for subnet in [*home, *away] or subnets:
             if not is_global:
                 self._reserved.add((identity, subnet))
             elif (identity, subnet) in self._reserved:
                 continue
-            by_name.setdefault(qualified(host.hostname, self._suffixes[subnet]), []).append(subnet)
-        self._model.hosts += (replace(host, hostname=name, subnets=each) for name, each in by_name.items())
+            address = host.address if subnet in home or not home else None
+            variants.setdefault((qualified(host.hostname, self._suffixes[subnet]), address), []).append(subnet)
+        self._model.hosts += (
+            replace(host, hostname=name, address=address, subnets=each) for (name, address), each in variants.items()
+        )
 
     def _host(self, node: Node) -> Host:
         host = Host(node.location, hostname=node.text("hostname").strip().lower(), tags=self._classes.tags_of(node))

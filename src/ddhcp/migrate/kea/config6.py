@@ -6,10 +6,12 @@ For lifetimes, classes come before the subnet (AllocEngine::getLifetimes6).
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 
 from ..conditions import ALWAYS, Atom, Condition, Test, all_of
+from ..ipv6 import server_duid
 from ..ipv6.expressions import dialect6
 from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
 from ..ipv6.options import code_of, pack_spaces
@@ -25,6 +27,7 @@ from .syntax import Node
 
 _VALID = "valid-lifetime"
 _DEFAULT_VALID_S = 7200
+_ISC_ENTERPRISE = 2495
 _IDENTIFIERS = ("hw-address", "duid")
 _MAC_FROM_RELAY = {"any", "client-link-addr-option", "rfc6939"}  # the mac-sources that include ddhcp's
 _RELAY_SUPPLIED = ["65"]  # the default of relay-supplied-options
@@ -50,6 +53,9 @@ class Kea6(KeaServer):
         self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
         self._hooks(root)
         self._relay_options(root)
+        for each in root.items("server-id", Node):
+            with self._reporting(each, "server-id", Severity.OPERATION):
+                dhcp6.server_duid = _configured_duid(each)
         self._has_ddns = self._ddns_client(root)
         for each in root.children("option-def"):
             with self._reporting(each, f"option-def {each.text('name')}"):
@@ -147,7 +153,7 @@ class Kea6(KeaServer):
                 host = self._host(node, subnets)
                 if len(chain) > 2:
                     host.tags = {LATE + tag for tag in host.tags}
-                self._model.dhcp6.hosts.append(host)
+                self._model.dhcp6.hosts += (host, *_elsewhere(host, subnets))
 
     def _host(self, node: Node, subnets: list[Subnet6]) -> Host6:
         host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets)
@@ -160,6 +166,25 @@ class Kea6(KeaServer):
         host.hostname = qualified(node.text("hostname").strip().lower(), self._suffixes[home])
         host.scopes = [self._option_data(node)]
         return host
+
+
+def _configured_duid(node: Node) -> bytes:
+    """Return the DUID that a server-id spells out; b"" if Kea generates a part of it. Raises ValueError."""
+    kinds = {"LLT": server_duid.LINK_LAYER_AND_TIME, "EN": server_duid.ENTERPRISE, "LL": server_duid.LINK_LAYER}
+    kind, time_s = kinds.get(node.text("type")), node.get("time", int) or 0
+    if kind is None or not node.text("identifier") or (kind == server_duid.LINK_LAYER_AND_TIME and not time_s):
+        return b""
+    return server_duid.build(
+        kind, octets(node.text("identifier")), enterprise=node.get("enterprise-id", int) or _ISC_ENTERPRISE,
+        hardware_type=node.get("htype", int) or 1, time_s=time_s,
+    )  # fmt: skip
+
+
+def _elsewhere(host: Host6, subnets: list[Subnet6]) -> list[Host6]:
+    """Return what a global reservation gives on the links without its addresses: its name, options and classes."""
+    links = {each.link for each in subnets if any(address in each.network for address in host.addresses)}
+    away = [each for each in subnets if each.link not in links]
+    return [replace(host, addresses=[], prefixes=[], subnets6=away)] if links and away else []
 
 
 def _network(text: str) -> IPv6Network:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ..conditions import ALWAYS
 from ..options import (
@@ -102,9 +102,9 @@ class Options:
             data = _record(definition, values) if definition else _standard(code, values)
         rule = option_rule(code, data, "" if is_top else space)
         if definition and definition.encapsulates:
-            if not is_top or not isinstance(rule.value, bytes | None):
-                raise ValueError("nested option spaces are not imported; write the value in hexadecimal")
-            rule = Rule(code, _Container(data, definition.encapsulates))
+            if not isinstance(rule.value, bytes | None):
+                raise ValueError(f"option {code} has no sub-options")
+            rule = Rule(rule.key, _Container(data, definition.encapsulates))
         elif is_top and not data:
             raise ValueError("ddhcp does not send empty options")
         return [*forced, rule]
@@ -121,12 +121,14 @@ def encapsulate_suboptions(rules: list[Rule]) -> list[Rule]:
     """Encode sub-options into their encapsulating options. Kea uses only those in the same option-data list."""
     values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
 
-    def fill(rule: Rule) -> Rule:
-        parameters: Parameters = {key: ((ALWAYS, value),) for key, value in values.items()}
-        packed = encapsulate(parameters, rule.value.space)[0][1] or b""
-        return Rule(rule.key, rule.value.data + packed or None, rule.condition)
+    def filled(value: object, around: tuple[str, ...] = ()) -> object:
+        if not isinstance(value, _Container):
+            return value
+        inside = {key: each for key, each in values.items() if key.space == value.space and key.space not in around}
+        parameters: Parameters = {key: ((ALWAYS, filled(x, (*around, key.space))),) for key, x in inside.items()}
+        return value.data + (encapsulate(parameters, value.space)[0][1] or b"") or None
 
-    return [fill(rule) if isinstance(rule.value, _Container) else rule for rule in rules]
+    return [replace(rule, value=filled(rule.value)) for rule in rules]
 
 
 def derive(parameters: Parameters) -> None:

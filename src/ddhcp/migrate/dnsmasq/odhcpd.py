@@ -1,0 +1,205 @@
+"""Import the DHCPv6 service of OpenWrt's odhcpd (its README, config.c and dhcpv6-ia.c).
+
+Router advertisements stay with odhcpd, which sends the same flags without its DHCPv6.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network
+
+from ..conditions import ALWAYS, Atom, Test
+from ..ipv6 import options, server_duid
+from ..ipv6.lifetimes import PREFERRED, Lifetimes
+from ..model import Host6, Pool6, Subnet6
+from ..options import ARCHITECTURE, hardware, is_address, parse_hex
+from ..report import Severity
+from ..rules import DENY, INFINITE_S, TIMES, UNSET, Parameters, Rule, combine
+from .config import Dnsmasq
+from .options6 import Addresses
+from .ranges6 import LINK_BITS
+from .subnets6 import note_several_prefixes
+from .syntax import duration_s
+from .uci import Section
+
+_LEASE, _VALID = "leasetime", "valid-lifetime"
+_FIRST_HOST_ID, _HOST_ID_BITS, _DELEGATED_BITS = 0x100, 12, 62
+_SNTP_SERVERS, _BOOT_URL, _CAPTIVE_PORTAL = 31, 59, 103
+_FROM_PROVIDER = ("dhcpv6", "6rd", "6to4")
+_WITH_IPV6 = ("pppoe", "pppoa", "ppp", "l2tp", "qmi", "mbim", "ncm", "3g", "modemmanager")  # unless ipv6 is 0
+_NOT_IMPORTED = ("dnr", "dhcpv6_raw", "prefix_filter", "upstream")
+_STAYS = "odhcpd keeps serving DHCPv6 here beside ddhcp"
+
+
+@dataclass
+class Odhcpd:
+    """Reads odhcpd's settings from the UCI ``sections``, ``interfaces`` and ``network_globals``.
+
+    ``device``: returns the device of a logical interface.
+    """
+
+    dnsmasq: Dnsmasq
+    sections: list[Section]
+    interfaces: dict[str, Section]
+    network_globals: Section
+    device: Callable[[str], str]
+
+    def read(self) -> Iterator[tuple[Section, IPv6Address]]:
+        """Add the subnets and hosts. Yield the sections that ddhcp takes over, each with an address on its link."""
+        model, dhcp6 = self.dnsmasq.model, self.dnsmasq.model.dhcp6
+        is_free = dhcp6.is_wanted and not dhcp6.subnets  # else dnsmasq's own files have ranges
+        for section in self._of_kind("dhcp"):
+            if not section.is_on("dhcpv6"):
+                continue
+            try:
+                if not is_free or section.get("dhcpv6") != "server":
+                    raise ValueError("not imported")
+                addresses = self._addresses(section.get("interface", section.name))
+                dhcp6.subnets += [self._subnet(section, each, addresses) for each in addresses]
+            except ValueError as error:
+                statement = f"option dhcpv6 {section.get('dhcpv6')}"
+                self.dnsmasq.keeps_ipv6(section.locations["dhcpv6"], statement, f"{error}; {_STAYS}")
+                continue
+            for key in filter(section.get, _NOT_IMPORTED):
+                model.note(section.locations[key], f"option {key}", "this setting of odhcpd is not imported")
+            yield section, addresses[0].ip
+        if is_free and dhcp6.subnets:
+            self._complete()
+
+    def _of_kind(self, kind: str) -> list[Section]:
+        return [each for each in self.sections if each.kind == kind]
+
+    def _complete(self) -> None:
+        model, dhcp6 = self.dnsmasq.model, self.dnsmasq.model.dhcp6
+        dhcp6.derive, dhcp6.routes_prefixes = _derive, True
+        dhcp6.interfaces = list(dict.fromkeys(each.interface for each in dhcp6.subnets))
+        dhcp6.lease_file = "".join(each.get("leasefile") for each in self._of_kind("odhcpd")[:1])
+        with contextlib.suppress(ValueError):  # odhcpd then uses a MAC address too
+            dhcp6.server_duid = server_duid.checked(parse_hex(self.network_globals.get("dhcp_default_duid")))
+        for section in self._of_kind("host"):
+            try:
+                dhcp6.hosts += self._hosts(section)
+            except ValueError as error:
+                model.note(section.location, f"config host {section.get('name')}", error, Severity.SERVICE)
+        note_several_prefixes(model)
+
+    # --- prefixes ---
+
+    def _addresses(self, name: str) -> list[IPv6Interface]:
+        """Return the router's addresses on a logical interface, global ones first. Raises ValueError without any."""
+        host_network, device = self.dnsmasq.host_network, self.device(name)
+        section = self.interfaces.get(name) or Section(self.network_globals.location, "interface", name)
+        is_stated = device in host_network.stated6
+        if not is_stated and section.get("ip6assign") and self._follows_provider(section):
+            raise ValueError("the provider may change the prefix; to fix it, pass --address ADDRESS%IFACE/LENGTH")
+        found = [each for known, each in host_network.addresses6 if known == device and not each.is_link_local]
+        found = found or [*map(IPv6Interface, section.words("ip6addr")), *self._assigned(section)]
+        found = list({each.network: each for each in found if each.network.prefixlen <= LINK_BITS}.values())
+        if not (found and device):
+            raise ValueError("the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/LENGTH")
+        return sorted(found, key=lambda each: each.packed[0] >> 1 == 0xFC >> 1)
+
+    def _sources(self, section: Section) -> list[Section]:
+        """Return the interfaces whose prefixes may be assigned to one."""
+        classes = section.words("ip6class")
+        usable = [
+            each for each in self.interfaces.values() if each.is_on("delegate", "1") and not each.is_on("disabled")
+        ]
+        return [each for each in usable if not classes or {each.name, f"{each.name}_6"} & set(classes)]
+
+    def _follows_provider(self, section: Section) -> bool:
+        return any(
+            each.get("proto") in _FROM_PROVIDER or (each.get("proto") in _WITH_IPV6 and each.is_on("ipv6", "auto"))
+            for each in self._sources(section)
+        )
+
+    def _assigned(self, section: Section) -> list[IPv6Interface]:
+        """Return the addresses that ip6assign takes from static prefixes. Raises ValueError if they are unknown."""
+        prefixes = [prefix for each in self._sources(section) for prefix in each.words("ip6prefix")]
+        if "local" in (section.words("ip6class") or ["local"]):
+            prefixes += self.network_globals.words("ula_prefix")
+        if not section.get("ip6assign") or not prefixes:
+            return []
+        has_rivals = sum(bool(each.get("ip6assign")) for each in self.interfaces.values()) > 1
+        own = section.get("ip6ifaceid", "::1")  # or "random" or "eui64"
+        if (has_rivals and not section.get("ip6hint")) or ":" not in own or "auto" in prefixes:
+            raise ValueError("the router chooses the address at run time; import on the router")
+        length, hint = int(section.get("ip6assign")), int(section.get("ip6hint", "0"), 16) << LINK_BITS
+        found = []
+        for prefix in (IPv6Network(each, strict=False) for each in prefixes):
+            part = IPv6Network((prefix[hint & int(prefix.hostmask)], max(length, prefix.prefixlen)), strict=False)
+            found.append(IPv6Interface((int(part[0]) + int(IPv6Address(own)), part.prefixlen)))
+        return found
+
+    # --- subnets and hosts ---
+
+    def _subnet(self, section: Section, own: IPv6Interface, addresses: list[IPv6Interface]) -> Subnet6:
+        device = self.device(section.get("interface", section.name))
+        link = IPv6Network((own.ip, LINK_BITS), strict=False)
+        subnet = Subnet6(section.location, link, interface=device, shared_network=device, rapid_commit=True)
+        if section.is_on("dynamicdhcp", "1") and section.is_on("dhcpv6_na", "1"):
+            bits = min(max(int(section.get("dhcpv6_hostidlength", "0")), _HOST_ID_BITS), LINK_BITS)
+            subnet.pools.append(Pool6(section.location, link[_FIRST_HOST_ID], link[(1 << bits) - 1]))
+        if section.is_on("dynamicdhcp", "1") and section.is_on("dhcpv6_pd", "1") and own.network.prefixlen < LINK_BITS:
+            length = int(section.get("dhcpv6_pd_min_len", str(_DELEGATED_BITS)))
+            length = min(max(length, own.network.prefixlen + 1), LINK_BITS)
+            first = IPv6Network((own.ip, length), strict=False)[-1] + 1  # the link has the first part
+            subnet.pools.append(Pool6(section.location, first, own.network[-1], length))
+        times = {
+            _LEASE: section.get("leasetime", "12h"), _VALID: section.get("max_valid_lifetime", "90m"),
+            PREFERRED: section.get("max_preferred_lifetime", section.get("preferred_lifetime", "45m")),
+        }  # fmt: skip
+        subnet.scopes = [[Rule(key, _seconds(text)) for key, text in times.items()], self._options(section, addresses)]
+        return subnet
+
+    def _options(self, section: Section, addresses: list[IPv6Interface]) -> list[Rule]:
+        own = [addresses[-1].ip] if section.is_on("dns_service", "1") else []  # a unique local one outlasts the others
+        servers = [IPv6Address(each) for each in section.words("dns") if ":" in each] or own
+        domains = section.words("domain") or self.dnsmasq.domain_at(IPv4Address(0)).split()
+        clocks = Addresses(IPv6Address(each) for each in section.words("ntp") if ":" in each)
+        names = [each for each in section.words("ntp") if ":" not in each and not is_address(each)]
+        named = (options.with_length(options.encode_field("fqdn", name)) for name in names)
+        values = {
+            options.DNS_SERVERS: b"".join(each.packed for each in servers),
+            options.DOMAIN_SEARCH: b"".join(options.encode_field("fqdn", each) for each in domains),
+            _SNTP_SERVERS: b"".join(each.packed for each in clocks),
+            options.NTP_SERVER: clocks.encode(options.NTP_SERVER, lambda address: [address])
+            + b"".join(options.NTP_NAME.to_bytes(options.WIDTH) + each for each in named),
+            _CAPTIVE_PORTAL: section.get("captive_portal_uri").encode(),
+        }
+        rules = [options.option_rule(code, data) for code, data in values.items() if data]
+        for boot in sorted(self._of_kind("boot6"), key=lambda each: bool(each.get("arch"))):
+            architecture = options.encode_field("uint16", boot.get("arch", "0"))
+            condition = Atom(Test.EQUALS, ARCHITECTURE, architecture) if boot.get("arch") else ALWAYS
+            rules.append(Rule(_BOOT_URL, boot.get("url").encode() or None, condition))
+        return rules
+
+    def _hosts(self, section: Section) -> list[Host6]:
+        host = Host6(section.location, hostname=section.get("name"), scopes=[[]])
+        host.macs = list(filter(None, map(hardware, section.words("mac"))))
+        host.duids = [server_duid.checked(parse_hex(each.partition("%")[0])) for each in section.words("duid")]
+        if section.get("leasetime"):
+            host.scopes[0].append(Rule(_LEASE, _seconds(section.get("leasetime"))))
+        # Without a hostid, the last number of the IPv4 address is read as hexadecimal.
+        host_id = section.get("hostid", section.get("ip").rpartition(".")[2] if is_address(section.get("ip")) else "0")
+        if host_id == "ignore":
+            host.scopes[0].append(Rule(DENY, True))
+        elif number := int(host_id.partition(":")[0] or "0", 16) % (1 << LINK_BITS):
+            host.addresses = [each.network[number] for each in self.dnsmasq.model.dhcp6.subnets]
+        return [host] if host.macs or host.duids else []
+
+
+def _seconds(text: str) -> int:
+    seconds = duration_s(text)
+    if seconds is None:
+        raise ValueError(f"{text} is not a lease time")
+    return seconds or INFINITE_S
+
+
+def _derive(parameters: Parameters) -> None:
+    def times(lease_s: int, valid_s: int, preferred_s: int) -> Lifetimes:
+        return Lifetimes(min(lease_s, valid_s), min(lease_s, valid_s, preferred_s))
+
+    parameters[TIMES] = combine(times, *(parameters.pop(key, UNSET) for key in (_LEASE, _VALID, PREFERRED)))

@@ -1,0 +1,46 @@
+"""Explain how to switch off the DHCP service of a dnsmasq that keeps its other services."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+
+from ..model import ImportModel, is_within
+
+Address = IPv4Address | IPv6Address
+
+
+@dataclass
+class SwitchOff:
+    """What a dnsmasq does besides the imported DHCP service, and what switches that service off.
+
+    ``lines``: the dhcp-range lines that ddhcp takes over, with an address of each. ``commands``: likewise the commands
+    of a front end, which take their place; one without an address is always needed.
+    ``keeps_port``: a PXE proxy or a relay agent stays on port 67. ``binds``: it has bind-interfaces or bind-dynamic.
+    """
+
+    services: set[str] = field(default_factory=set)
+    lines: dict[str, Address] = field(default_factory=dict)
+    commands: dict[str, Address | None] = field(default_factory=dict)
+    has_menu: bool = False
+    keeps_port: bool = False
+    binds: bool = False
+
+    def advise(self, model: ImportModel, within: IPv4Network | IPv6Network | None) -> None:
+        """Add the next steps for an import of the ranges in ``within``."""
+        lines = [line for line, address in self.lines.items() if is_within(address, within)]
+        stay = [address for address in self.lines.values() if not is_within(address, within)]
+        commands = [each for each, address in self.commands.items() if address is None or is_within(address, within)]
+        services = self.services | ({"a PXE menu"} if self.has_menu else set())
+        services |= {"DHCP in other networks"} if stay else set()
+        if services and (commands or lines):
+            how = "run" if commands else "remove these lines and restart it"
+            step = f"The old server also provides {', '.join(sorted(services))}. To switch off only what ddhcp"
+            model.next_steps[f"{step} takes over, {how}:"] = commands or lines
+        networks = [each.network for each in model.subnets if is_within(each.network[0], within)]
+        proxies = [f"dhcp-range={each[0]},proxy,{each.netmask}" for each in networks if self.has_menu]
+        versions = {address.version for address in stay} | ({4} if proxies or self.keeps_port else set())
+        shares_port = versions & {address.version for address in self.lines.values() if is_within(address, within)}
+        if added := proxies + (["bind-dynamic"] if shares_port and not self.binds else []):
+            purpose = "keeps its PXE menu in proxy mode, and " if proxies else ""
+            model.next_steps[f"Add these lines, so that dnsmasq {purpose}shares the DHCP port with ddhcp:"] = added

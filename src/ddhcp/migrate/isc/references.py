@@ -1,0 +1,55 @@
+"""Values that dhcpd builds from other parts of its configuration: ``config-option``, ``host-decl-name`` and variables.
+
+dhcpd evaluates them when it builds a reply, so each stands for what the client's innermost scope has set.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+
+from ..options import HOST_NAME
+from ..rules import UNSET, Decisions, Key, Parameters, combine, first_set
+
+VARIABLE = "variable "  # begins the keys of parameters that exist only to be referred to
+DECLARED_NAME, RESERVED_NAME = f"{VARIABLE}host-decl-name", f"{VARIABLE}config-option host-name"
+_MAX_DEPTH = 8  # of values that refer to others
+
+
+@dataclass(frozen=True)
+class Computed:
+    """A concatenation of bytes and of the parameters with the given keys. It has no value if one of them has none."""
+
+    parts: tuple[bytes | Key, ...]
+
+
+def resolve(parameters: Parameters) -> None:
+    """Replace each computed value with its result. Raises ValueError."""
+    parameters |= {key: _resolved(parameters, key, _MAX_DEPTH) for key in parameters}
+    for key in [key for key in parameters if isinstance(key, str) and key.startswith(VARIABLE)]:
+        del parameters[key]
+
+
+def _resolved(parameters: Parameters, key: Key, depth: int) -> Decisions:
+    decisions = parameters.get(key, UNSET)
+    parts = (part for _, value in decisions if isinstance(value, Computed) for part in value.parts)
+    keys = list(dict.fromkeys(part for part in parts if not isinstance(part, bytes)))
+    if not keys:
+        return decisions
+    if not depth:
+        raise ValueError("the values of options or variables refer to each other")
+
+    def compute(value: object, *inputs: bytes | IPv4Address | None) -> object:
+        if not isinstance(value, Computed):
+            return value
+        known = {
+            x: each.packed if isinstance(each, IPv4Address) else each for x, each in zip(keys, inputs, strict=True)
+        }
+        pieces = [part if isinstance(part, bytes) else known[part] for part in value.parts]
+        return None if None in pieces else b"".join(filter(None, pieces))
+
+    def referred(other: Key) -> Decisions:
+        found = _resolved(parameters, other, depth - 1)
+        return first_set(parameters.get(RESERVED_NAME, UNSET), found) if other == HOST_NAME else found
+
+    return combine(compute, decisions, *map(referred, keys))
