@@ -64,7 +64,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A server that is no partner of {{ $labels.instance }} leases from its ranges"
-          description: "Two clients may get one address. ddhcpctl status names the server and the cause: give both the same key, open UDP ports 1234 and 1235, set swarm.peers, or stop that server."
+          description: "Two clients may get one address. ddhcpctl status names the server and the cause: give both the same key, open UDP ports 1234 and 1235, or between networks 1236 with swarm.peers, or stop that server."
+      - alert: DdhcpSubnetUnserved
+        expr: ddhcp_subnet_possible_servers == 0 and on (job, instance) ddhcp_problem{name="subnet-unserved"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No server serves {{ $labels.subnet }}, as far as {{ $labels.instance }} knows"
+          description: "Its clients get no address. ddhcpctl subnets gives the cause: no server has an interface or a relay there, or a firewall drops UDP port 67 or 547."
+      - alert: DdhcpSubnetNotRedundant
+        expr: ddhcp_subnet_possible_servers == 1 and on (job, instance) ddhcp_problem{name="subnet-not-redundant"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only one server serves {{ $labels.subnet }}, as far as {{ $labels.instance }} knows"
+          description: "Its clients lose DHCP if that server fails. ddhcpctl subnets names the partner that lacks an interface there, or that clients' messages do not reach. After the repair, run ddhcpctl check."
+      - alert: DdhcpOwnAddress
+        expr: ddhcp_problem{name="own-address"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "An address of {{ $labels.instance }} is leased, deprecated or gone"
+          description: "The server may stop serving that subnet. ddhcpctl status names the address; make it static, or change the subnet."
       - alert: DdhcpPeerUnreachable
         expr: ddhcp_peer_state{state="unreachable"} == 1
         for: 2m

@@ -31,6 +31,7 @@ class FailingNode:
     """A node whose every Wake is overdue and fails, until the last one stops it."""
 
     inspect = SimpleNamespace(peers=lambda now: [])
+    subnets = SimpleNamespace(reach=SimpleNamespace(has_partners=False))
     config = SimpleNamespace(policy=Policy())
 
     def __init__(self, failures: int) -> None:

@@ -54,6 +54,12 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "show the node's health and problems",
         "  ddhcpctl status\n  ddhcpctl status --json | jq .health",
     )
+    add(
+        "check", commands.check, "test whether each server would serve each subnet",
+        "  ddhcpctl check\n  ddhcpctl check --json | jq .findings\n"
+        "The servers ask each other as clients would, and test the clients' DNS servers.\n"
+        "No lease is taken. The exit status is 1 if there are findings.",
+    ).set_defaults(exit_status=lambda found: int(bool(found["findings"])))  # fmt: skip
     blocks = add(
         "blocks", commands.blocks, "show block ownership as a map and a table",
         "  ddhcpctl blocks               the map, then the blocks in use\n"
@@ -93,7 +99,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     leases.add_argument("--copies", action="store_true", help="this node's replicas of other nodes' leases")
     leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
-    add("subnets", commands.subnets, "show the use of each subnet and prefix pool, for all nodes")
+    add("subnets", commands.subnets, "show the use and redundancy of each subnet")
     add("peers", commands.peers, "list the other nodes and their state")
     add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(

@@ -55,7 +55,7 @@ def run(options: argparse.Namespace) -> int:
     answer = options.offline_handler(options) if options.handler is None else _run_online(options)
     if options.json and answer is not None:
         print_json(answer)
-    return 0
+    return int(options.exit_status(answer)) if "exit_status" in options else 0
 
 
 def _run_online(options: argparse.Namespace) -> Object | None:
@@ -80,6 +80,16 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
         show(options, lambda: views.classic_status(found))
         return found
     show(options, lambda: views.status(found))
+    return found
+
+
+def check(daemon: Daemon, options: argparse.Namespace) -> Object:
+    from . import views_check
+
+    if sys.stderr.isatty() and not options.json:
+        print("Checking, which takes a few seconds ...", file=sys.stderr)
+    found = daemon.ask("check")
+    show(options, lambda: views_check.check(found))
     return found
 
 

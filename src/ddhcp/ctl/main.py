@@ -48,7 +48,8 @@ block states:
   0 free   1 tentative (a peer is claiming it)   2 claimed by another node
   3 claiming   4 ours   5 never used
 
-exit status: 0 if the daemon answered, 2 if not or if the request is wrong.
+exit status: 0 if the daemon answered, 2 if not or if the request is wrong;
+1 if check has findings.
 """
 
 

@@ -27,6 +27,8 @@ from .pool_map import PoolMap
 Object = dict[str, Any]
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
+REDUNDANCY_STYLES = {"redundant": "green", "single": "yellow", "none": "red"}
+_REDUNDANCY_WORDS = {"single": "with one server", "none": "without a server"}
 STATE_STYLES = {"leased": "green", "ours": "green", "offered": "yellow", "tentative": "yellow", "claiming": "yellow"}
 OUTCOME_STYLES = {"granted": "green", "offered": "green", "refused": "red", "ignored": "red", "waiting": "yellow"}
 LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
@@ -80,6 +82,8 @@ def status(found: Object) -> RenderableType:
         rows[:at] = [*(row for row in rows[:at] if row[0] not in ipv4_only), *views6.status(found["ipv6"])]
     if "redundancy" in found:
         rows += _redundancy(found["redundancy"])
+    if states := _subnet_states(found.get("subnet_redundancy", {})):
+        rows.append(("subnets", text(states)))
     if registry := found.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
         rows.append(("registry", text(f"{state}; registration valid for {duration(registry['left_s'])}")))
@@ -88,6 +92,12 @@ def status(found: Object) -> RenderableType:
         rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
         rows.append(("config", text(summary(found["config"]))))
     return Group(pairs(rows), *problem_lines(found["problems"]))
+
+
+def _subnet_states(counts: Object) -> str:
+    return ", ".join(
+        f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts.items() if number
+    )
 
 
 def is_ipv6_only(status: Object) -> bool:
@@ -273,14 +283,35 @@ def subnets(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableT
     for row in (*rows, *rows6):
         name = row["network"] if row["name"] in (None, "", row["network"]) else f"{row['network']} {row['name']}"
         lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
-        cells = (name, *_usage(row), row["reservations"], lease, _abbreviate(row["servers"]) or None)
+        cells = (name, *_usage(row), row["reservations"], lease, _servers(row))
         result.add_row(*(text(count(cell)) for cell in cells))
+    parts: list[RenderableType] = [result]
     if pools := [(row["network"], pool) for row in rows6 for pool in row["prefix_pools"]]:
         below = table("prefix pool", "length", *numbers[:3], "subnet", right=("length", *numbers))
         for network, pool in pools:
             below.add_row(*(text(count(x)) for x in (pool["prefix"], f"/{pool['length']}", *_usage(pool), network)))
-        return Group(result, Text(""), below)
-    return result if rows or rows6 else Text("No subnet is served.", "dim")
+        parts += [Text(""), below]
+    return Group(*parts, *_redundancy_notes([*rows, *rows6])) if rows or rows6 else Text("No subnet is served.", "dim")
+
+
+def _servers(row: Object) -> str | None:
+    """List a subnet's servers that clients reach or may reach. Older daemons do not judge that."""
+    judged = row.get("redundancy", {}).get("servers")
+    names = [x["name"] for x in judged if x["state"] in ("proven", "unproven")] if judged else row["servers"]
+    return _abbreviate(names) or None
+
+
+def _redundancy_notes(rows: Sequence[Object]) -> Iterator[RenderableType]:
+    """Say which subnets are redundant, and why the others are not. Those with the same cause share a paragraph."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for row in rows:
+        if (found := row.get("redundancy")) and found["state"] != "unused":
+            groups.setdefault((found["state"], found["text"]), []).append(row["network"])
+    for number, ((state, cause), networks) in enumerate(groups.items()):
+        line = Text("" if number else "\n")
+        line.append(f"{safe(_REDUNDANCY_WORDS.get(state, state))}: ", REDUNDANCY_STYLES.get(state, ""))
+        line.append(safe(f"{_abbreviate(networks)}. {cause}".rstrip()))
+        yield line
 
 
 def _usage(row: Object) -> tuple[int, int, str | None]:

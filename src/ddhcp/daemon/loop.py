@@ -40,6 +40,7 @@ from .links.families import as_served, is_ipv6_only
 from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
 from .links.peer_links import PeerLinks
+from .links.trial import examine
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
 from .names.leases import LocalLeases
@@ -172,6 +173,10 @@ class Loop:
         self._effect_runner.listeners.append(self._recorder.on_hook)
         self._effect_runner.on_rows = self._recorder.on_rows
         self._cluster.shares_leases = shares_clients
+        addresses = self._control_handler.addresses
+        self._cluster.evidence.addresses = addresses.of_machine
+        self._cluster.evidence.examine = lambda wanted: tasks.run(partial(examine, wanted))
+        self._watch(addresses.fileno(), lambda now: addresses.refresh())
         self._config = config
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
         leases = LocalLeases(node, lambda lease: self._control_handler.api.host_names().configured(lease), boot_time)
@@ -345,6 +350,7 @@ class Loop:
             self._request_queue.close()
         self._committer.close()
         self._links.close()
+        self._control_handler.addresses.close()
         self._timer.close()
         self._selector.close()
         self._signals.close()

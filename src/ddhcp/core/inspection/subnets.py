@@ -14,6 +14,7 @@ from ..policy import Network
 from ..pool import Pool
 from ..state.component import Component
 from ..wiring import Components
+from .reach import ReachInspection
 from .slots import SlotInspection
 from .subnets6 import Subnet6Inspection
 
@@ -56,7 +57,8 @@ class SubnetInspection(Component):
     def __init__(self, components: Components, slots: SlotInspection) -> None:
         super().__init__(components)
         self._slots = slots
-        self.ipv6 = Subnet6Inspection(components)
+        self.reach = ReachInspection(components)
+        self.ipv6 = Subnet6Inspection(components, self.reach)
         self._policies = components.policies
         self._usage = components.usage
         self._relays = components.relays
@@ -96,7 +98,7 @@ class SubnetInspection(Component):
         interfaces = [name for name, scopes in self._policies.subnets.on_links.items() if usage.scope in scopes]
         link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
         options = self._policies.subnet_options(link, usage.scope)
-        servers = [peer.address for peer in self._peers if peer.serves(address) and not peer.has_left]
+        servers = self.reach.serving(address)
         return SubnetView(
             name=subnet.name if subnet is not None else str(usage.network),
             usage=usage,

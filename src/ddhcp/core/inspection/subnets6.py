@@ -12,6 +12,7 @@ from ..ipv6.prefix import BITS, Prefix
 from ..policy import Subnet6
 from ..state.component import Component
 from ..wiring import Components
+from .reach import ReachInspection
 
 _NO_LINK: Final = ClientLink6("", b"", 0, ())
 
@@ -49,9 +50,10 @@ class Subnet6View:
 class Subnet6Inspection(Component):
     """Read-only queries about IPv6 subnets, at most linear in the size of the configuration."""
 
-    def __init__(self, components: Components) -> None:
+    def __init__(self, components: Components, reach: ReachInspection) -> None:
         super().__init__(components)
         self._components = components
+        self._reach = reach
 
     def usage(self, now: float) -> list[list[PoolUsage]]:
         """Return, for each subnet of the policy, the use of its addresses and then of each prefix pool."""
@@ -84,7 +86,7 @@ class Subnet6Inspection(Component):
         for number, usage in enumerate(self.usage(now)):
             subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
             spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
-            peers = [x.address for x in self._peers if spans and x.serves(Address(spans[0][0])) and not x.has_left]
+            peers = self._reach.serving(Address(spans[0][0])) if spans else []
             links = [link for name, link in dhcp6.links.links.items() if number in dhcp6.links.subnets_on(name)]
             link = next(iter(links or dhcp6.links.links.values()), _NO_LINK)
             view = Subnet6View(

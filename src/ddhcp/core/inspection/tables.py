@@ -211,7 +211,7 @@ class Inspection(Component):
     # --- leases ---------------------------------------------------------------------------------
 
     def lease(self, address: Address) -> StoredLease | None:
-        """Return the latest binding of ``address``, if this node owns its block."""
+        """Return the latest binding of ``address``, if this node owns or is claiming its block."""
         lease = self._leases.at(address)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
@@ -231,7 +231,12 @@ class Inspection(Component):
         return lease.hostname if lease is not None else b""
 
     def _is_own(self, address: Address) -> bool:
-        return self._leases.is_own(self._context.pool.index_of(address))
+        index = self._context.pool.index_of(address)
+        return self._leases.is_own(index) or index in self._table.claiming
+
+    def _leased_before_claim(self) -> set[BlockIndex]:
+        """Return the blocks that this node is still claiming, but already stores, as for a reserved address."""
+        return {index for index in self._table.claiming if index in self._leases.replica_indices}
 
     def place(self, address: Address) -> NodeIdentity:
         """Return the node at which the client of ``address`` last renewed, b"" for this one."""
@@ -273,6 +278,8 @@ class Inspection(Component):
         """
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
+        if early := self._leased_before_claim():
+            blocks = blocks - early if copies else blocks | early
         indices, following = self._by_address(
             blocks, *((max(first, FIRST_SLOT), _LAST) if ipv6 else (first, FIRST_SLOT - 1))
         )

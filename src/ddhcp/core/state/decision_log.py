@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...primitives.identifiers import NO_ADDRESS, Address
+from .arrivals import Arrivals
 from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
@@ -44,10 +45,12 @@ class Decision:
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
-    __slots__ = ("_latest", "_names", "outcomes")
+    __slots__ = ("_latest", "_names", "arrivals", "arrivals6", "outcomes")
 
     def __init__(self) -> None:
         self.outcomes = Outcomes()
+        self.arrivals = Arrivals()
+        self.arrivals6 = Arrivals()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
         self._latest: OrderedDict[bytes, list[Decision]] = OrderedDict()
         self._names: dict[bytes, bytes] = {}  # of clients in _latest that were left without an address

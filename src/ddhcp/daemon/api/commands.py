@@ -29,6 +29,7 @@ from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4
 from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.reports import Complaint
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
 from ..runtime.deferred import Deferred
@@ -43,13 +44,15 @@ from .arguments import (
     int_argument,
     string_argument,
 )
+from .check import Check
 from .client_commands import ClientCommands
 from .client_list import ClientList
 from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
-from .health import FAILING, DaemonState, problems, worst_level
+from .health import FAILING, DaemonState, Problem, problems, worst_level
 from .lease_list import LeaseList
+from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
 from .reservation_list import ReservationList
 from .rows import (
@@ -60,6 +63,7 @@ from .rows import (
 )
 from .service import service_problems
 from .strangers import stranger_problems
+from .subnet_redundancy import SubnetRedundancy
 from .subnets import subnet_problems, subnet_rows
 from .verdicts import declare_peer_down, end_waits, retire_peer
 
@@ -124,7 +128,8 @@ class Api:
         self._runtime_options: set[int] = set()  # options that were set by a request
         self._started_at = time.time()
         self._commands: dict[str, Callable[[Arguments], Answer | Deferred[Answer]]] = {
-            "status": self._status,
+            "status": lambda arguments: self._status()[0],
+            "check": self._check,
             "statistics": self._statistics,
             "blocks": self._blocks,
             "map": self._map,
@@ -174,7 +179,13 @@ class Api:
     @cached_property
     def cluster(self) -> ClusterDispatcher:
         """The dispatcher of management messages between daemons."""
-        return ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
+        cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
+        cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self._status()[1]]
+        return cluster
+
+    @cached_property
+    def _redundancy(self) -> SubnetRedundancy:
+        return SubnetRedundancy(self._node, self.cluster.evidence)
 
     @cached_property
     def clients(self) -> ClientList:
@@ -222,7 +233,8 @@ class Api:
 
     # --- read-only commands ---------------------------------------------------------------------
 
-    def _status(self, arguments: Arguments) -> Answer:
+    def _status(self) -> tuple[Answer, list[Problem]]:
+        """Return the status, and the health problems in it."""
         node, inspect, daemon, pool, now = (
             self._node,
             self._node.inspect,
@@ -237,7 +249,8 @@ class Api:
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, usage, now)
-        found += stranger_problems(node, now)
+        found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
+        found += self._redundancy.problems(now)
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
@@ -248,7 +261,7 @@ class Api:
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
-        return {
+        status: Answer = {
             "version": __version__,
             "build": build(),
             "instance": self._recent.instance,
@@ -291,6 +304,7 @@ class Api:
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy),
+            "subnet_redundancy": self._redundancy.counts(now),
             "registry": registry
             and {
                 "is_away": bool(registry.problem),
@@ -316,18 +330,25 @@ class Api:
             "latest_event": self._recent.latest,
             "statistics": self._host.statistics(),
         }
+        return status, found
+
+    def _check(self, arguments: Arguments) -> Deferred[Answer]:
+        return Check(self._node, self.cluster.evidence, self._redundancy, lambda: self._status()[1], self._clock).run()
 
     def _statistics(self, arguments: Arguments) -> Answer:
         return {"statistics": self._host.statistics()}
 
     def _subnets(self, arguments: Arguments) -> Answer:
         node, now = self._node, self._clock()
-        answer: Answer = {"subnets": subnet_rows(node, now), "subnets6": []}
+        rows, rows6 = subnet_rows(node, now), []
         if node.config.policy.subnets6:
             from .dhcp6.subnets import subnet6_rows
 
-            answer["subnets6"] = subnet6_rows(node, now)
-        return answer
+            rows6 = subnet6_rows(node, now)
+        judged = self._redundancy.judgements(now)
+        for row in (*rows, *rows6):
+            row["redundancy"] = judged[str(row["network"])].as_json(now)
+        return {"subnets": rows, "subnets6": rows6}
 
     def _blocks(self, arguments: Arguments) -> Answer:
         first = int_argument(arguments, "after", 0, self._pool.index_limit)

@@ -12,6 +12,7 @@ from ...core.state.blocks import BlockState
 from ...core.views import NodeView, PeerView, RegistryView, Totals
 from ...primitives.identifiers import NodeIdentity
 from ..links.dhcp6_status import Dhcp6Status
+from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
@@ -29,6 +30,7 @@ PROBLEM_NAMES = (
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
     "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
     "unconfirmed", "peers-unanswered", "dhcp6-link-down", "no-router-advertisement", "routes-failing",
+    "subnet-unserved", "subnet-not-redundant", "own-address",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -80,6 +82,7 @@ class DaemonState:
     peers_unresolved: tuple[str, ...] = ()
     is_broken: bool = False
     dhcp6: Dhcp6Status = field(default_factory=Dhcp6Status)
+    addresses: tuple[OwnAddress, ...] = ()
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -262,7 +265,8 @@ def _peers(
             "Start the server that is off, or add one."
             if is_peer_off
             else "If it should have peers, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that "
-            "all nodes use the same link, key and block size (-b)."
+            "all nodes use the same link, key and block size (-b). Servers in other networks need swarm.peers and UDP "
+            "port 1236 (swarm.routed-port)."
         )
         yield Problem(
             "no-peers", WARNING,

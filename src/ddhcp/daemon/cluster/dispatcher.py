@@ -17,6 +17,7 @@ from ..shared_config.manager import ConfigManager
 from . import messages as m
 from .config_sync import SMALL_SWARM, ConfigSync
 from .confirmation import Confirmations
+from .evidence import Evidence
 from .history_exchange import Histories, HistoryExchange
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
@@ -30,7 +31,7 @@ GONE_AFTER_S: Final = 3600.0  # of silence, after which a node is no longer quer
 # Rate-limit tokens per request: more for those that read the store or take many datagrams to answer.
 _COSTS: Final = {
     m.ClientsRequest: 1, m.LeaseRequest: 1, m.ConfigSummary: 1, m.ConfigRequest: 4, m.ReservationsDigest: 10,
-    m.HistoryRequest: 10, m.PeriodsRequest: 2,
+    m.HistoryRequest: 10, m.PeriodsRequest: 2, m.ReportRequest: 1,
 }  # fmt: skip
 
 
@@ -50,6 +51,7 @@ class ClusterDispatcher:
         self.lease_query = LeaseQuery(self._targets, self._send)
         self.lease_query6 = LeaseQuery(self._targets, self._send, ipv6=True)
         self.history = HistoryExchange(self._send)
+        self.evidence = Evidence(node, self._send)
         self._sync = ConfigSync(config, self._send, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
@@ -57,7 +59,7 @@ class ClusterDispatcher:
         self._releases: Replays[m.LeaseReply] = Replays()
         self._timed = (
             self.lease_query, self.lease_query6, self._sync, self.confirmations, self.history.requests,
-            self._lease_polls,
+            self._lease_polls, self.evidence,
         )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # of the last message received, for the requests that follow from it
@@ -112,6 +114,10 @@ class ClusterDispatcher:
                     self.history.handle_request(source, message)
             case m.HistoryReply() | m.PeriodsReply():
                 self.history.handle_reply(source, message, now)
+            case m.ReportRequest():
+                self.evidence.handle_request(source, message, now)
+            case m.ReportReply():
+                self.evidence.handle_reply(source, message, now)
             case _:
                 self._sync.handle(source, message, now)
                 if isinstance(message, m.ConfigSummary):

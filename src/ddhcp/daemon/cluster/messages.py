@@ -53,6 +53,8 @@ _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
 _CHUNK: Final = struct.Struct("!III")  # checksum, size, offset; followed by the data
 _LEASE_REQUEST: Final = struct.Struct("!II")  # number, address; followed by a MAC address to release the lease
 _LEASE_REPLY: Final = struct.Struct("!I?")  # number, is private
+_REPORT_REQUEST: Final = struct.Struct("!II?")  # number, offset, is trial
+_REPORT_REPLY: Final = struct.Struct("!I??")  # number, is trial, has more; followed by the data
 
 CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 1 - _CLIENTS_REPLY.size  # available for clients in one reply
 HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
@@ -214,9 +216,29 @@ class ReservationsUpdate:
     hosts: tuple[StoredHost, ...]
 
 
+@dataclass(slots=True, frozen=True)
+class ReportRequest:
+    """Asks a peer for its report on its subnets from byte ``offset`` on; or to run a trial, and for its result."""
+
+    number: int
+    offset: int
+    is_trial: bool
+
+
+@dataclass(slots=True, frozen=True)
+class ReportReply:
+    """One fragment of a report or of a trial's result, as :mod:`.reports` encodes them."""
+
+    number: int
+    is_trial: bool
+    has_more: bool
+    data: bytes
+
+
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
 HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
-Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryMessage | ConfigMessage
+ReportMessage = ReportRequest | ReportReply
+Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryMessage | ConfigMessage | ReportMessage
 Send = Callable[[NodeIdentity, Message], None]
 
 
@@ -386,6 +408,11 @@ def _read_lease_reply(data: bytes) -> LeaseReply:
     return LeaseReply(number, _read_clients(data, _LEASE_REPLY.size), is_private)
 
 
+def _read_report_reply(data: bytes) -> ReportReply:
+    number, is_trial, has_more = _REPORT_REPLY.unpack_from(data)
+    return ReportReply(number, is_trial, has_more, data[_REPORT_REPLY.size :])
+
+
 # Type byte, decoder and encoder of each message.
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
     ClientsRequest: (
@@ -429,6 +456,12 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
         _read_periods_reply,
         lambda m: _PERIODS_REPLY.pack(m.number, m.has_more) + b"".join(map(_write_period, m.rows)),
     ),
+    ReportRequest: (
+        20,
+        lambda data: ReportRequest(*_REPORT_REQUEST.unpack_from(data)),
+        lambda m: _REPORT_REQUEST.pack(m.number, m.offset, m.is_trial),
+    ),
+    ReportReply: (21, _read_report_reply, lambda m: _REPORT_REPLY.pack(m.number, m.is_trial, m.has_more) + m.data),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
 

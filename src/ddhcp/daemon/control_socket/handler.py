@@ -17,6 +17,7 @@ from ..api.health import DaemonState
 from ..effect_runner import EffectRunner
 from ..hooks import Hooks
 from ..links.links import Links
+from ..links.own_addresses import OwnAddresses
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
@@ -67,6 +68,7 @@ class ControlHandler:
         self.history = history
         self.was_store_corrupt = False
         self.names: NameService | None = None
+        self.addresses = OwnAddresses(lambda: links.client_names)
         self._began_at = boot_time()
         self.api = Api(node, self, log.recent)
 
@@ -124,6 +126,7 @@ class ControlHandler:
             clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
             dhcp6=self._links.dhcp6_status(),
+            addresses=self.addresses.of_clients(),
             store_error=self._effect_runner.store_error,
             is_broken=self._is_broken(),
             was_store_corrupt=self.was_store_corrupt,

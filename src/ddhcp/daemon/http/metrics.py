@@ -14,6 +14,7 @@ from prometheus_client.registry import Collector
 from ...primitives.histogram import Histogram
 from ..api.health import FAILING, PROBLEM_NAMES
 from ..api.redundancy import PHASES
+from ..api.subnet_redundancy import UNUSED
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
@@ -114,6 +115,7 @@ class _Snapshot(Collector):
     def collect(self) -> Iterator[Metric]:
         yield from _node(self._status)
         yield from _redundancy(self._status["redundancy"])
+        yield from _subnet_redundancy([*self._status.get("subnets", ()), *self._status.get("subnets6", ())])
         counters = Counters(self._status["statistics"])
         yield from _dhcp_counters("ddhcp_dhcp", "DHCP", counters.dhcp["dhcp"])
         yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), counters.dhcp["dhcp"].bytes)
@@ -205,6 +207,15 @@ def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
             phases.add_metric((peer["name"] or address, address, phase), peer["phase"] == phase)
     yield phases
     yield _gauge("ddhcp_wait_seconds", "Time until all waits for unknown leases have ended", status["wait_s"])
+
+
+def _subnet_redundancy(subnets: list[Mapping[str, Any]]) -> Iterable[Metric]:
+    used = {row["network"]: row["redundancy"] for row in subnets if row["redundancy"]["state"] != UNUSED}
+    for name, key, text in (
+        ("ddhcp_subnet_proven_servers", "proven", "Servers that the clients of a subnet demonstrably reach"),
+        ("ddhcp_subnet_possible_servers", "possible", "Proven servers of a subnet, and those without evidence"),
+    ):
+        yield _gauges(name, text, "subnet", {network: found[key] for network, found in used.items()})
 
 
 def _ipv6(status: Mapping[str, Any]) -> Iterable[Metric]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE
+from ..api import check, subnet_redundancy
 from ..api.commands import API_VERSION, LEASE_STATES
 from ..api.redundancy import PHASES
 from .json_schema import (
@@ -61,6 +62,30 @@ PROBLEM = record(
     level=string(enum=["warning", "failing"]),
     text=string("Cause and remedy"),
     summary=string("The text without client data"),
+)
+SUBNET_REDUNDANCY = record(
+    "SubnetRedundancy",
+    state=string("unused: the subnet has nothing to lease", enum=list(subnet_redundancy.STATES)),
+    proven=unsigned("Servers that clients' messages demonstrably reach"),
+    possible=unsigned("Those, and the servers without evidence either way"),
+    text=string("Cause and remedy; empty if the subnet is redundant or unused"),
+    servers=array(
+        record(
+            name=string(),
+            state=string(enum=list(subnet_redundancy.SERVER_STATES)),
+            evidence=nullable(string('"clients" or "check"')),
+            age_s=nullable(unsigned("Age of the evidence")),
+            relay=nullable(string("The relay agent whose messages do not reach the server")),
+        )
+    ),
+)
+CHECK = response(
+    "Check",
+    result=string(enum=["ok", "warning", "failing"]),
+    servers=array(record(name=string(), state=string(enum=list(check.SERVER_STATES)))),
+    servers_left_out=unsigned("In a large swarm only the failover partners take part"),
+    subnets=array(record(network=string(), name=string(), redundancy=SUBNET_REDUNDANCY)),
+    findings=array(PROBLEM),
 )
 CONFIG_STATE = record(
     "ConfigState",
@@ -141,6 +166,7 @@ STATUS = response(
         wait_s=_WAIT,
         lease_cap_s=nullable(unsigned("Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes")),
     ),
+    subnet_redundancy=_counts("redundant", "unproven", "single", "none"),
     registry=nullable(
         record(
             is_away=boolean("Whether etcd is unreachable"),
@@ -408,6 +434,7 @@ SUBNET = record(
     lease_time_s=unsigned("4294967295 means infinite"),
     interfaces=array(string()),
     servers=array(string(), "Nodes that serve the subnet"),
+    redundancy=SUBNET_REDUNDANCY,
 )
 SUBNET6 = _changed(
     "Subnet6",

@@ -38,6 +38,7 @@ _NO_OTHER_KEYS = {"additionalProperties": False}
 
 ENDPOINTS = (
     Endpoint("GET", "/status", Queries.status, "Get the node's state and health", responses.STATUS),
+    Endpoint("POST", "/check", "check", "Test each subnet on each server, without taking a lease", responses.CHECK),
     Endpoint("GET", "/token", Queries.caller, "Check the request's token", responses.TOKEN),
     Endpoint("GET", "/history", Queries.samples, "Get statistics of the last hour", responses.SAMPLES),
     Endpoint(

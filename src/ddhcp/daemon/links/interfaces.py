@@ -144,12 +144,18 @@ def interfaces_with_ipv4(names: Iterable[str]) -> list[Interface]:
 
 def interface_with_address(address: bytes) -> str | None:
     """The interface that has an IPv4 or IPv6 address (4 or 16 bytes), None if none has it. Raises OSError."""
+    return next((socket.if_indextoname(index) for index, own, _ in all_addresses() if own == address), None)
+
+
+def all_addresses() -> Iterator[tuple[int, bytes, int]]:
+    """Yield the interface index, the bytes and the first eight flags of each IP address. Raises OSError."""
     with contextlib.closing(NetlinkClient()) as kernel:
-        for kind, body in kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0)):
-            attributes = dict(read_attributes(body, _ADDRESS_INFO.size)) if kind == _RTM_NEWADDR else {}
-            if address == (attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS)):
-                return socket.if_indextoname(_ADDRESS_INFO.unpack_from(body)[-1])
-    return None
+        answer = kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0))
+    for body in (body for kind, body in answer if kind == _RTM_NEWADDR):
+        family, _, flags, _, index = _ADDRESS_INFO.unpack_from(body)
+        attributes = dict(read_attributes(body, _ADDRESS_INFO.size))
+        if family in (socket.AF_INET, socket.AF_INET6):
+            yield index, attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS], flags
 
 
 def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses4, dict[bytes, int], _Addresses]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ....dhcp import Message
+from ....dhcp import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...events import ClientLink, DhcpReceived
 from ...state.component import Component, State
@@ -58,6 +59,8 @@ class Admission(Component):
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         policy: ClientPolicy | None = None
         is_unicast = is_unicast_on(event.destination, link)
+        if not reason and (request.giaddr or not is_unicast):
+            self._note_arrival(request, link, now)
         if not reason and self._policies.is_denied(request):
             reason = "denied"
         elif not reason:
@@ -69,6 +72,14 @@ class Admission(Component):
             self._replies.ignore(request, link.name, reason, now)
             return None
         return Exchange(request, policy, key, event.source, is_unicast, self._policies.trusted_relay_info(request))
+
+    def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
+        arrivals, plan = self._decisions.arrivals, self._leases.plan
+        if not request.giaddr:
+            arrivals.on_link(link.name).note(now)
+        elif request.message_type in (c.DISCOVER, c.INFORM):  # some relays send a REQUEST to its server alone
+            for scope in self._policies.subnets.networks(request, link):
+                arrivals.note_relayed(plan.network_of(scope).prefix, request.giaddr, now)
 
     def admit_discover(self, exchange: Exchange, now: float) -> bool:
         """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""
@@ -83,6 +94,8 @@ class Admission(Component):
         elif not self._rate_limits.admits_inform(exchange, now):
             reason = "inform-rate"
         else:
+            if not exchange.request.giaddr and not exchange.is_unicast:
+                self._decisions.arrivals.on_link(exchange.link).informed_at = now
             return True
         self._replies.ignore(exchange.request, exchange.link, reason, now, address)
         return False

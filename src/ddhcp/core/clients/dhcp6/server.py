@@ -80,6 +80,11 @@ class Server6(Component):
         self.associations.holders.restore([row for row in rows if row.address >= FIRST_SLOT])
         self.former_prefixes.review(now)
 
+    @property
+    def server_id(self) -> bytes:
+        """This node's DUID."""
+        return self._replies.server_id
+
     def default_options(self, link: ClientLink6, subnet: Subnet6) -> dict[int, bytes]:
         """Return the options of a client without classes and reservation."""
         return self._policies.terms(link, subnet, (), None).options
@@ -160,6 +165,7 @@ class Server6(Component):
 
     def _admit(self, transaction: Transaction, now: float) -> None:
         request, client = transaction.request, transaction.client
+        self._note_arrival(transaction, now)
         server_id = request.server_id
         if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
             self._context.count("dhcp6.other_server_chosen")
@@ -190,6 +196,8 @@ class Server6(Component):
         elif request.kind == c.CONFIRM:
             self._on_confirm(transaction, now)
         elif request.kind == c.INFORMATION_REQUEST:
+            if not request.relays:
+                self._decisions.arrivals6.on_link(transaction.event.link).informed_at = now
             self._replies.information(transaction)
         else:  # without any IA, the client gets options alone
             transaction.commits = request.kind != c.SOLICIT
@@ -204,6 +212,15 @@ class Server6(Component):
         device = transaction.sender.device
         is_known = self.associations.holders.has_lease(device) or self.is_known(transaction.event)
         return self._query_rate.allows(device, now, is_priority=is_known)
+
+    def _note_arrival(self, transaction: Transaction, now: float) -> None:
+        request, arrivals = transaction.request, self._decisions.arrivals6
+        if not request.link_address:
+            arrivals.on_link(transaction.event.link).note(now)
+        elif not request.server_id:  # a relay may send the others to their server alone
+            subnets = self._context.config.policy.subnets6
+            for number in transaction.client.subnets:
+                arrivals.note_relayed(subnets[number].network.first, request.link_address, now)
 
     def _ignore(self, transaction: Transaction, reason: str, now: float) -> None:
         request = transaction.request

@@ -1,0 +1,169 @@
+"""Read-only queries about who serves each subnet, and which clients' messages have reached this node there."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...dhcp import constants as c
+from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
+from ..clients.subnets.network_options import addresses_in
+from ..ipv6.prefix import address_text
+from ..pool import dotted
+from ..state.arrivals import Arrival, Arrivals
+from ..state.component import Component
+from ..wiring import Components
+
+MAX_SERVERS: Final = 16  # listed for one subnet
+_ADDRESS6_SIZE: Final = 16
+_OPT6_DNS_SERVERS: Final = 23  # RFC 3646; a DHCPv4 server does not load the DHCPv6 codec
+
+
+@dataclass(slots=True)
+class SubnetReach:
+    """A subnet of either family, and the paths on which its clients reach this node.
+
+    ``key``: an address or slot that identifies it to peers; None if it has nothing to lease. ``number``: its scope, or
+    its position among the IPv6 subnets. ``links``: by interface. ``relays``: by the relay agent's address.
+    ``takes_any_relay``: it lists none, and counts as served from the first relayed DHCPv6 message on.
+    """
+
+    network: str
+    name: str
+    is_ipv6: bool
+    number: int
+    key: Address | None
+    is_configured: bool
+    is_served: bool
+    links: dict[str, Arrival] = field(default_factory=dict)
+    relays: dict[str, Arrival] = field(default_factory=dict)
+    takes_any_relay: bool = False
+
+
+@dataclass(slots=True)
+class Told:
+    """What this node tells a subnet's clients. ``lacks_…``: there is none, and not by the operator's choice."""
+
+    lacks_router: bool
+    lacks_dns: bool
+    dns_servers: list[str]
+
+
+class ReachInspection(Component):
+    """The input for judging each subnet's redundancy. Takes time for each subnet and relay agent."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._components = components
+
+    @property
+    def plan(self) -> object:
+        """A value that is replaced whenever the subnets change."""
+        return self._leases.plan
+
+    @property
+    def has_partners(self) -> bool:
+        """Whether this node has a failover partner, running or not."""
+        return bool(self._peers.partners)
+
+    def serving(self, key: Address) -> list[NodeIdentity]:
+        """Return the peers that serve the subnet of an address or slot, but for those that have left or are retired."""
+        retired = self._peers.retired
+        return [x.address for x in self._peers if x.serves(key) and not x.has_left and x.address not in retired]
+
+    def subnets(self) -> list[SubnetReach]:
+        """Describe the IPv4 subnets, and then the IPv6 subnets."""
+        return [*self._subnets4(), *self._subnets6()]
+
+    def _subnets4(self) -> list[SubnetReach]:
+        plan, policy, selector = self._leases.plan, self._context.config.policy, self._components.policies.subnets
+        served, found = selector.served(), {}
+        for scope in plan.subnet_scopes():
+            network, subnet = plan.network_of(scope), plan.subnet(scope)
+            is_used = any(map(plan.size_of, plan.scopes_of(scope))) or policy.hosts.count(*network.span) > 0
+            found[scope] = SubnetReach(
+                str(network), subnet.name if subnet is not None else str(network), False, scope,
+                plan.address_in(scope) if is_used else None, 0 < scope <= len(policy.subnets), scope in served,
+            )  # fmt: skip
+        arrivals = self._decisions.arrivals
+        for name, scopes in selector.on_links.items():
+            for scope in scopes:
+                if scope in found:
+                    found[scope].links[name] = arrivals.links.get(name) or Arrival()
+        _add_relays({plan.network_of(scope).prefix: each for scope, each in found.items()}, arrivals)
+        return list(found.values())
+
+    def _subnets6(self) -> list[SubnetReach]:
+        plan, dhcp6 = self._leases.plan, self._components.dhcp6
+        slots, arrivals = plan.slots, self._decisions.arrivals6
+        if slots is None or dhcp6 is None:
+            return []
+        served, found = dhcp6.links.served(), []
+        reserved = {slots.pools[slots.pool_at(slot)].subnet: slot for slot in slots.reserved}
+        for number, subnet in enumerate(slots.subnets):
+            scopes = [ScopeNumber(plan.ipv4_scopes + pool) for pool in slots.pools_of[number]]
+            firsts = [Address(span[0]) for scope in scopes for span in plan.dynamic_spans(scope)]
+            key = None if subnet.is_retired else firsts[0] if firsts else reserved.get(number)
+            found.append(SubnetReach(str(subnet.network), subnet.name, True, number, key, True, scopes[0] in served))
+            is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
+            found[-1].takes_any_relay = bool(dhcp6.links.links) and not is_listed
+        for name in dhcp6.links.links:
+            for number in dhcp6.links.subnets_on(name):
+                found[number].links[name] = arrivals.links.get(name) or Arrival()
+        _add_relays({slots.subnets[each.number].network.first: each for each in found}, arrivals)
+        return found
+
+    def servers(self, subnets: list[SubnetReach], peers: Collection[NodeIdentity]) -> dict[str, list[NodeIdentity]]:
+        """Return, by network, the first of ``peers`` that serve each subnet, or may as far as this node knows."""
+        keyed = sorted([(each.key, each.network) for each in subnets if each.key is not None])
+        keys = [key for key, _ in keyed]
+        found: dict[str, list[NodeIdentity]] = {each.network: [] for each in subnets}
+        for address in peers:
+            peer = self._peers.get(address)
+            if peer is None:
+                continue
+            untold = (0, keys[-1]) if peer.is_ddhcp and keys else self._leases.plan.prefix.span
+            for first, last in [untold] if peer.served is None else peer.served.spans:
+                for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
+                    if len(found[network]) < MAX_SERVERS:
+                        found[network].append(address)
+        return found
+
+    def client_address(self, partner: NodeIdentity) -> str:
+        """Return the IPv4 address at which a failover partner serves clients."""
+        peer = self._peers.get(partner)
+        return "" if peer is None else dotted(peer.partner_address)
+
+    def duid(self) -> str:
+        """Return this node's DHCPv6 server identifier in hexadecimal, "" without DHCPv6."""
+        dhcp6 = self._components.dhcp6
+        return "" if dhcp6 is None else dhcp6.server_id.hex()
+
+    def told(self, subnet: SubnetReach) -> Told:
+        """Return the router and DNS servers of a served subnet, before classes and reservations apply."""
+        policies, dhcp6 = self._components.policies, self._components.dhcp6
+        if subnet.is_ipv6:  # routers advertise themselves, and often the DNS servers
+            assert dhcp6 is not None
+            link6 = dhcp6.links.links[next(iter(subnet.links or dhcp6.links.links))]
+            options6 = dhcp6.default_options(link6, self._context.config.policy.subnets6[subnet.number])
+            value = options6.get(_OPT6_DNS_SERVERS, b"")
+            starts = range(0, len(value), _ADDRESS6_SIZE)
+            return Told(
+                False, False, [address_text(int.from_bytes(value[x : x + _ADDRESS6_SIZE], "big")) for x in starts]
+            )
+        link = policies.links[next(iter(subnet.links or policies.links))]
+        scope = ScopeNumber(subnet.number)
+        options, own = policies.subnet_options(link, scope), self._leases.plan.subnet(scope)
+        configured = policies.node_options if own is None else {**policies.node_options, **own.profile.options}
+        lacking = [code for code in (c.OPT_ROUTER, c.OPT_DNS) if code not in options and configured.get(code) != b""]
+        servers = [dotted(each) for each in addresses_in(options.get(c.OPT_DNS, b""))]
+        return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers)
+
+
+def _add_relays(by_first_address: dict[int, SubnetReach], arrivals: Arrivals) -> None:
+    for (first, relay), arrival in arrivals.relays.items():
+        subnet = by_first_address.get(first)
+        if subnet is not None:
+            subnet.relays[address_text(relay) if subnet.is_ipv6 else dotted(relay)] = arrival

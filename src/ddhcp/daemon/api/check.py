@@ -1,0 +1,156 @@
+"""The ``check`` command: test now whether each server would serve each subnet, and what clients are told."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from ...core import Node
+from ...core.inspection.reach import MAX_SERVERS
+from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ..cluster.evidence import Dated, Evidence
+from ..cluster.reports import Offered, Trial
+from ..runtime.deferred import Deferred
+from .arguments import Answer
+from .health import FAILING, MAX_NAMED, WARNING, Problem, listed, worst_level
+from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
+from .subnets import node_name
+
+CHECKED, NO_ANSWER, ABSENT = SERVER_STATES = ("checked", "no-answer", "absent")
+_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant")  # a peer's are from before the trial
+
+Reports = Mapping[NodeIdentity, Dated]
+
+
+class Check:
+    """Runs a trial on this node and its peers. ``problems()``: this node's health problems."""
+
+    def __init__(
+        self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy, problems: Callable[[], list[Problem]],
+        clock: Callable[[], float],
+    ) -> None:  # fmt: skip
+        self._node = node
+        self._evidence = evidence
+        self._redundancy = redundancy
+        self._problems = problems
+        self._clock = clock
+
+    def run(self) -> Deferred[Answer]:
+        """Find the servers that can take part, let each run its trial, and compare their reports."""
+        evidence, clock = self._evidence, self._clock
+        known = self._node.inspect.known_peers(clock())
+        peers = [peer for peer in known if peer.is_partner or len(known) < MAX_SERVERS]
+        states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}
+
+        def try_all(before: Reports) -> Deferred[Answer]:
+            able = [peer for peer in before if peer != NO_PEER]
+            return evidence.trials(able, clock()).chain(
+                lambda trials: evidence.collect(able, clock()).map(lambda after: conclude(trials, after))
+            )
+
+        def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> Answer:
+            states.update((peer, CHECKED) for peer in trials if peer in reports)
+            return self._answer(states, trials, reports) | {"servers_left_out": len(known) - len(peers)}
+
+        return evidence.collect([peer for peer, state in states.items() if state == NO_ANSWER], clock()).chain(try_all)
+
+    def _name(self, peer: NodeIdentity) -> str:
+        return node_name(self._node, peer or self._node.inspect.address)
+
+    def _answer(
+        self, states: dict[NodeIdentity, str], trials: Mapping[NodeIdentity, Trial], reports: Reports
+    ) -> Answer:
+        now = self._clock()
+        judged = self._redundancy.judge(reports, now)
+        offered = [each for trial in trials.values() for each in trial.offered]
+        own = self._problems()
+        found = [*own, *self._problems_of_peers(trials, own), *_lacking(offered), *_failing_resolvers(trials)]
+        found += self._resolvers_on_one_server(offered, reports, judged)
+        if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
+            found += _strangers(reports)  # otherwise the reply may be a peer's
+        if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
+            text = f"{listed(unchecked)} did not take part. Servers before version 0.5 cannot; otherwise try again."
+            found.append(Problem("not-checked", WARNING, text))
+        found.sort(key=lambda problem: problem.level != FAILING)
+        return {
+            "result": worst_level(found),
+            "servers": [{"name": self._name(peer), "state": state} for peer, state in states.items()],
+            "subnets": [
+                {"network": network, "name": each.subnet.name, "redundancy": each.as_json(now)}
+                for network, each in judged.items()
+            ],
+            "findings": [problem.as_json() for problem in found],
+        }
+
+    def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Problem]) -> Iterator[Problem]:
+        said = {problem.text for problem in own}
+        for peer, trial in trials.items():
+            for each in trial.problems if peer != NO_PEER else ():
+                if each.text not in said and each.name not in _JUDGED_HERE:
+                    said.add(each.text)
+                    yield Problem(
+                        each.name, FAILING if each.is_failing else WARNING, f"On {self._name(peer)}: {each.text}"
+                    )
+
+    def _resolvers_on_one_server(
+        self, offered: list[Offered], reports: Reports, judged: Mapping[str, Judgement]
+    ) -> Iterator[Problem]:
+        shared = {network for network, each in judged.items() if len(each.servers) > 1}
+        for peer, dated in reports.items():
+            addresses = set(dated.report.identifiers)
+            dependent = [x.network for x in offered if x.dns_servers and addresses.issuperset(x.dns_servers)]
+            if networks := [network for network in dict.fromkeys(dependent) if network in shared]:
+                yield Problem(
+                    "dns-not-redundant", WARNING,
+                    f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
+                    f"no name while it is down. Name a second one: {_set_dns(networks, 'ADDRESS,ADDRESS')}",
+                )  # fmt: skip
+
+
+def _set_dns(networks: list[str], value: str) -> str:
+    return f"ddhcpctl config set {'options6.' if ':' in networks[0] else ''}dns-servers={value}"
+
+
+def _lacking(offered: list[Offered]) -> Iterator[Problem]:
+    if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
+        yield Problem(
+            "no-router", WARNING,
+            f"Clients in {listed(networks)} get no router, so they reach no other network. Set `routers` in the "
+            "[[subnet]], or `options.routers = []` there if it has none.",
+        )  # fmt: skip
+    if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_dns)):
+        yield Problem(
+            "no-dns-server", WARNING,
+            f"Clients in {listed(networks)} get no DNS server. Name one: {_set_dns(networks, 'ADDRESS')}",
+        )  # fmt: skip
+
+
+def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+    """Report the DNS servers that work for no server. One that works for some may just be out of the others' reach."""
+    asked = [each for trial in trials.values() for each in trial.resolvers]
+    working = {each.address for each in asked if not each.fault}
+    faults = {each.address: each.fault for each in asked if each.address not in working}
+    for address, fault in list(faults.items())[:MAX_NAMED]:
+        users = [x.network for trial in trials.values() for x in trial.offered if address in x.dns_servers]
+        yield Problem(
+            "dns-failing", WARNING,
+            f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "
+            f"name another: {_set_dns([address], 'ADDRESS')}",
+        )  # fmt: skip
+
+
+def _strangers(reports: Reports) -> Iterator[Problem]:
+    ours = [each for dated in reports.values() for each in dated.report.identifiers]
+    found = {
+        answer.source: subnet.network
+        for dated in reports.values()
+        for subnet in dated.report.subnets
+        for answer in subnet.answers
+        if not is_from(answer, ours)
+    }
+    for source, network in list(found.items())[:MAX_NAMED]:
+        yield Problem(
+            "other-dhcp-server", WARNING,
+            f"Another DHCP server answers the clients in {network}: {source}. Switch it off, or make it a partner if "
+            "it runs ddhcp.",
+        )  # fmt: skip

@@ -1,0 +1,254 @@
+"""Judge each subnet's redundancy: which servers can serve it, and on what evidence.
+
+A server is proven where clients' messages, or the trial requests of ``check``, have reached it. It is unreached if a
+failover partner has got or sent messages that it should have got too. Other peers are not compared: in a mesh each
+node has clients of its own.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...core import Node
+from ...core.inspection.reach import MAX_SERVERS, SubnetReach
+from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ..cluster.evidence import TRIAL_S, Dated, Evidence
+from ..cluster.reports import Answer, SubnetReport
+from .health import MAX_NAMED, WARNING, Problem, counted, listed
+from .redundancy import is_running
+from .subnets import node_name
+
+EVIDENCE_LASTS_S: Final = 86400.0
+SLACK_S: Final = 1.0  # by which the reports of one round may disagree about an instant
+SUBNETS_PER_S: Final = 500  # a judgement is reused for a second per so many subnets, which bounds its share of the CPU
+
+REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
+PROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT = "proven", "unreached", "silent", "not-serving", "absent"
+SERVER_STATES: Final = (PROVEN, UNPROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT)
+BY_CLIENTS, BY_CHECK = "clients", "check"
+
+
+@dataclass(slots=True)
+class Server:
+    """What is known about one server in one subnet. ``at``: the time of the evidence. ``relay``: one that misses it."""
+
+    name: str
+    state: str
+    evidence: str | None = None
+    at: float = -math.inf
+    relay: str = ""
+
+
+@dataclass(slots=True)
+class Judgement:
+    """The servers of a subnet."""
+
+    subnet: SubnetReach
+    servers: list[Server] = field(default_factory=list)
+
+    def count(self, *states: str) -> int:
+        """Return the number of servers in these states."""
+        return sum(server.state in states for server in self.servers)
+
+    @property
+    def state(self) -> str:
+        """One of ``STATES``."""
+        if self.subnet.key is None:
+            return UNUSED
+        possible = self.count(PROVEN, UNPROVEN)
+        return REDUNDANT if self.count(PROVEN) > 1 else UNPROVEN if possible > 1 else SINGLE if possible else NONE
+
+    @property
+    def text(self) -> str:
+        """Why the subnet is not known to be redundant, and what helps."""
+        if self.state in (REDUNDANT, UNUSED):
+            return ""
+        if self.state == UNPROVEN:
+            names = listed([server.name for server in self.servers if server.state == UNPROVEN])
+            test = "`ddhcpctl check` tests failover partners." if self.subnet.links else "A new client will show that."
+            return f"It is not known whether clients' messages reach {names}. {test}"
+        causes = [_cause(server, self.subnet) for server in self.servers if server.state not in (PROVEN, UNPROVEN)]
+        return " ".join(causes[:MAX_NAMED]) or "Add a server with `ddhcp join`."
+
+    def as_json(self, now: float) -> dict[str, object]:
+        """Return the subnet's "redundancy" object in the API's format."""
+        return {
+            "state": self.state,
+            "proven": self.count(PROVEN),
+            "possible": self.count(PROVEN, UNPROVEN),
+            "text": self.text,
+            "servers": [
+                {
+                    "name": server.name,
+                    "state": server.state,
+                    "evidence": server.evidence,
+                    "age_s": None if server.evidence is None else max(0, int(now - server.at)),
+                    "relay": server.relay or None,
+                }
+                for server in self.servers
+            ],
+        }
+
+
+def _cause(server: Server, subnet: SubnetReach) -> str:
+    name, (port, client_port) = server.name, (547, 546) if subnet.is_ipv6 else (67, 68)
+    if server.state == ABSENT:
+        return f"{name} is stopped or unreachable; start it."
+    if server.state == NOT_SERVING:
+        return (
+            f"{name} has no client interface there: give it an address in that network, on an interface that "
+            "client-interfaces admits, or list the subnet's relay agent in `relays`."
+        )
+    if server.state == SILENT:
+        return (
+            f"The replies of {name} do not arrive: let its firewall and switch port pass UDP from port {port} to "
+            f"{client_port}, and run `ddhcpctl check`."
+        )
+    if server.relay:
+        return (
+            f"Messages from relay {server.relay} do not reach {name}: make the relay forward to it, and allow UDP "
+            f"port {port} in its firewall."
+        )
+    return (
+        f"Clients' messages do not reach {name}: allow UDP port {port} from any address in its firewall, check its "
+        "cable and VLAN, and run `ddhcpctl check`."
+    )
+
+
+class _Seen:
+    """One server's report on one subnet, in this node's time. Evidence that is too old counts as none."""
+
+    def __init__(self, dated: Dated, report: SubnetReport, now: float) -> None:
+        def instant(age: int) -> float:
+            at = dated.at - age / 1000
+            return at if at > now - EVIDENCE_LASTS_S else -math.inf
+
+        self.identifiers = dated.report.identifiers
+        self.is_on_link, self.answers = report.is_on_link, report.answers
+        self.since, self.until = dated.at - report.served_age / 1000, dated.at
+        self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
+        self.paths = [(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
+        self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
+
+    def heard_from(self, relay: str) -> float:
+        """Return when the clients that a partner hears on its link, or through ``relay``, last reached this server."""
+        if not relay:
+            return self.heard_at
+        return max((at for path, at, _ in self.paths if path in ("", relay)), default=-math.inf)
+
+    def has_missed(self, relay: str, at: float) -> bool:
+        """Return whether this server was listening, but has got nothing since several messages began ``at``."""
+        return self.since <= at + SLACK_S < self.until and self.heard_from(relay) < at - SLACK_S
+
+
+def is_from(answer: Answer, identifiers: list[str]) -> bool:
+    """Return whether a reply to a trial request is from the server with these addresses and DUID."""
+    return answer.source in identifiers or answer.server in identifiers
+
+
+def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
+    """Judge a server by its own report and those of its partners."""
+    for other in others:
+        if own.has_missed("", other.tried_at):
+            return Server(name, UNREACHED, BY_CHECK, other.tried_at)
+        for relay, at, thrice_since in other.paths:
+            if own.has_missed(relay, thrice_since):
+                return Server(name, UNREACHED, BY_CLIENTS, at, relay)
+    trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
+    if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
+        return Server(name, SILENT, BY_CHECK, trials[0].tried_at)
+    relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
+    if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
+        return Server(name, UNPROVEN)
+    is_of_trial = any(-SLACK_S <= own.heard_at - other.tried_at <= TRIAL_S for other in others)
+    return Server(name, PROVEN, BY_CHECK if is_of_trial else BY_CLIENTS, own.heard_at)
+
+
+class SubnetRedundancy:
+    """Judges the subnets of ``node`` by the latest ``evidence``."""
+
+    def __init__(self, node: Node, evidence: Evidence) -> None:
+        self._node = node
+        self._evidence = evidence
+        self._latest: dict[str, Judgement] = {}
+        self._basis: tuple[object, object, float] = (None, None, -math.inf)  # plan, reports, end of reuse
+
+    def judgements(self, now: float) -> dict[str, Judgement]:
+        """Return the judgement of each subnet, by network."""
+        (plan, reports, until), reach = self._basis, self._node.subnets.reach
+        if plan is not reach.plan or reports is not self._evidence.reports or now >= until:
+            self._latest = self.judge(self._evidence.current(now), now)
+            self._basis = reach.plan, self._evidence.reports, now + len(self._latest) // SUBNETS_PER_S
+        return self._latest
+
+    def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
+        """Judge each subnet by the reports of one round."""
+        node, inspect = self._node, self._node.inspect
+        partners = {peer.address: is_running(peer) for peer in inspect.known_peers(now) if peer.is_partner}
+        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
+        subnets = node.subnets.reach.subnets()
+        serving = node.subnets.reach.servers(subnets, [*partners, *others])
+        compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
+        found = {subnet.network: Judgement(subnet) for subnet in subnets}
+        for subnet in subnets:
+            if subnet.key is None:
+                continue
+            network = subnet.network
+            seen = {peer: _Seen(x, x.subnets[network], now) for peer, x in compared.items() if network in x.subnets}
+            servers = [NO_PEER] * subnet.is_served + serving[network]
+            is_on_a_link = subnet.links or any(each.is_on_link for each in seen.values())
+            if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
+                servers += [NO_PEER, *partners]
+            for peer in list(dict.fromkeys([NO_PEER, *partners, *servers]))[:MAX_SERVERS]:
+                name = node_name(node, peer or inspect.address)
+                if not partners.get(peer, True):
+                    server = Server(name, ABSENT)
+                elif peer not in servers:
+                    server = Server(name, NOT_SERVING)
+                elif peer in seen:
+                    server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer])
+                else:
+                    server = self._unreported(name, peer, list(seen.values()))
+                found[network].servers.append(server)
+        return found
+
+    def _unreported(self, name: str, peer: NodeIdentity, others: list[_Seen]) -> Server:
+        """Judge a server without a report. One of an older version still answers trial requests."""
+        address = [self._node.subnets.reach.client_address(peer)]
+        answered = [
+            x.tried_at for x in others if x.tried_at > -math.inf and any(is_from(y, address) for y in x.answers)
+        ]
+        return Server(name, PROVEN, BY_CHECK, max(answered)) if answered else Server(name, UNPROVEN)
+
+    def counts(self, now: float) -> dict[str, int]:
+        """Return the status's "subnet_redundancy" object."""
+        found = Counter(each.state for each in self.judgements(now).values())
+        return {state: found[state] for state in STATES if state != UNUSED}
+
+    def problems(self, now: float) -> Iterator[Problem]:
+        """Report the subnets without a server, and those that a partner is running beside but cannot serve."""
+        if self._node.inspect.totals().is_learning:  # it may not know its peers yet
+            return
+        judged = self.judgements(now).values()
+        unserved = [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
+        yield from _grouped("subnet-unserved", "No server is known to serve", unserved)
+        if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
+            single = [x for x in judged if x.state == SINGLE and x.count(UNREACHED, SILENT, NOT_SERVING)]
+            yield from _grouped(
+                "subnet-not-redundant", "Only one server serves", [x for x in single if not x.count(ABSENT)]
+            )
+
+
+def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]:
+    by_cause: dict[str, list[str]] = {}
+    for each in judged:
+        by_cause.setdefault(each.text, []).append(each.subnet.network)
+    groups = list(by_cause.items())
+    for text, networks in groups[:MAX_NAMED]:
+        yield Problem(name, WARNING, f"{lead} {listed(networks)}. {text}")
+    if more := sum(len(networks) for _, networks in groups[MAX_NAMED:]):
+        yield Problem(name, WARNING, f"{lead} {counted(more, 'further subnet')}. See `ddhcpctl subnets`.")

@@ -1,0 +1,197 @@
+"""Exchange reports with the failover partners on which clients' messages reach each, and run the trials of ``check``.
+
+Only partners are asked regularly, by unicast, so a mesh has no such traffic. Older versions do not reply.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from ...core import Node
+from ...core.inspection.reach import MAX_SERVERS, SubnetReach
+from ...core.state.limits import remember
+from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ..links.trial import Examination, Link, Results
+from ..runtime.deferred import Deferred, settled
+from . import messages as m
+from .reports import Answer, Complaint, Offered, Path, Report, Resolver, SubnetReport, Trial, age, pack, unpack
+from .requests import END, Requests
+
+ASK_EVERY_S: Final = 10.0
+SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
+TRIAL_S: Final = 4.0  # from a trial's first request to its last reply, at most
+TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
+TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
+MAX_PACKED_BYTES: Final = 1 << 19
+
+T = TypeVar("T", Report, Trial)
+
+
+@dataclass(slots=True)
+class Dated:
+    """A report, the time to which its ages refer, and its subnets by network."""
+
+    report: Report
+    at: float
+    subnets: dict[str, SubnetReport]
+
+
+def _dated(report: Report, at: float) -> Dated:
+    return Dated(report, at, {each.network: each for each in report.subnets})
+
+
+class Evidence:
+    """Both sides of the exchange. ``reports``: those of the last round by node, this node's under ``NO_PEER``.
+
+    The daemon sets ``addresses``, which returns this machine's IP addresses, and ``examine``, which sends a trial's
+    packets. ``problems`` returns this node's health problems.
+    """
+
+    def __init__(self, node: Node, send: m.Send) -> None:
+        self._node = node
+        self._send = send
+        self.addresses: Callable[[], list[str]] = list
+        self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
+        self.problems: Callable[[], list[Complaint]] = list
+        self.reports: dict[NodeIdentity, Dated] = {}
+        self._report_requests: Requests[m.ReportReply] = Requests()
+        self._trial_requests: Requests[m.ReportReply] = Requests(TRIAL_TIMEOUTS_S)
+        self._due_at = 0.0
+        self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
+        self._tried: dict[Link, tuple[float, list[Answer]]] = {}
+        self._trial: Deferred[Trial] | None = None  # while it runs
+        self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
+        self._sending: OrderedDict[tuple[NodeIdentity, bool], bytes] = OrderedDict()
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due; infinity on a node without partners."""
+        due_at = self._due_at if self._node.subnets.reach.has_partners else math.inf
+        return min(due_at, self._report_requests.deadline(), self._trial_requests.deadline())
+
+    def run(self, now: float) -> None:
+        """Repeat unanswered requests, and ask the partners if that is due."""
+        self._report_requests.run(now)
+        self._trial_requests.run(now)
+        if now >= self._due_at and self._node.subnets.reach.has_partners:
+            peers = self._node.inspect.known_peers(now)
+            self.collect([peer.address for peer in peers if peer.is_partner and peer.state == "up"], now)
+
+    # --- asking -----------------------------------------------------------------------------------
+
+    def collect(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Dated]]:
+        """Replace ``reports`` by new ones of this node and ``peers``. Only those of one round can be compared."""
+        own = _dated(self._report(now), now)
+        self._due_at = now + max(ASK_EVERY_S, len(own.subnets) / SUBNETS_PER_S)
+
+        def keep(found: dict[NodeIdentity, tuple[Report, float]]) -> dict[NodeIdentity, Dated]:
+            reports = {NO_PEER: own} | {peer: _dated(*each) for peer, each in found.items()}
+            if now >= self.reports.get(NO_PEER, own).at:  # rounds may overlap
+                self.reports = reports
+            return reports
+
+        return self._fetch(Report, self._report_requests, peers, now).map(keep)
+
+    def current(self, now: float) -> dict[NodeIdentity, Dated]:
+        """Return the reports to judge by."""
+        return self.reports if self._node.subnets.reach.has_partners else {NO_PEER: _dated(self._report(now), now)}
+
+    def trials(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Trial]]:
+        """Run a trial on this node and on ``peers``, and return the results of those that replied."""
+        theirs = self._fetch(Trial, self._trial_requests, peers, now)
+        return self._run_trial(now).chain(
+            lambda own: theirs.map(lambda found: {NO_PEER: own} | {peer: each[0] for peer, each in found.items()})
+        )
+
+    def _fetch(
+        self, kind: type[T], requests: Requests[m.ReportReply], peers: Sequence[NodeIdentity], now: float
+    ) -> Deferred[dict[NodeIdentity, tuple[T, float]]]:
+        received: dict[NodeIdentity, tuple[bytearray, float]] = {}
+
+        def request(peer: NodeIdentity, number: int, offset: int) -> None:
+            self._send(peer, m.ReportRequest(number, offset, requests is self._trial_requests))
+
+        def accept(peer: NodeIdentity, reply: m.ReportReply, offset: int, at: float) -> int:
+            data, _ = received.setdefault(peer, (bytearray(), at))
+            data += reply.data
+            return len(data) if reply.has_more and reply.data and len(data) < MAX_PACKED_BYTES else END
+
+        def decode(silent: set[NodeIdentity]) -> dict[NodeIdentity, tuple[T, float]]:
+            found = {peer: (unpack(kind, bytes(data)), at) for peer, (data, at) in received.items()}
+            return {peer: (record, at) for peer, (record, at) in found.items() if record is not None}
+
+        return requests.fetch_all(peers, request, accept, now).map(decode)
+
+    def handle_reply(self, source: NodeIdentity, reply: m.ReportReply, now: float) -> None:
+        """Take a page of a peer's report or trial."""
+        requests = self._trial_requests if reply.is_trial else self._report_requests
+        requests.handle_reply(source, reply.number, reply, now)
+
+    # --- answering --------------------------------------------------------------------------------
+
+    def handle_request(self, source: NodeIdentity, request: m.ReportRequest, now: float) -> None:
+        """Send a peer a page of this node's report, or of its trial once that is over."""
+
+        def reply(record: Report | Trial | Exception | None) -> None:
+            key, end = (source, request.is_trial), request.offset + m.CHUNK_BYTES
+            if isinstance(record, Report | Trial):
+                remember(self._sending, key, pack(record), MAX_SERVERS)
+            if not isinstance(record, Exception):
+                data = self._sending.get(key, b"")
+                self._send(source, m.ReportReply(request.number, key[1], end < len(data), data[request.offset : end]))
+
+        if request.offset:
+            reply(None)
+        elif not request.is_trial:
+            reply(self._report(now))
+        else:
+            before = self._trials.get(source)
+            if before is None or before[0] != request.number or now > before[1] + TRIAL_REPLAY_S:
+                remember(self._trials, source, (request.number, now, self._run_trial(now)), MAX_SERVERS)
+            self._trials[source][2].then(reply)
+
+    def _used(self) -> list[SubnetReach]:
+        return [subnet for subnet in self._node.subnets.reach.subnets() if subnet.key is not None]
+
+    def _report(self, now: float) -> Report:
+        served = {(x.network, tuple(x.links)): x for x in self._used() if x.is_served or x.takes_any_relay}
+        self._served_since = {key: self._served_since.get(key, now) for key in served}
+        subnets = [self._subnet_report(subnet, self._served_since[key], now) for key, subnet in served.items()]
+        return Report([*self.addresses(), *filter(None, [self._node.subnets.reach.duid()])], subnets)
+
+    def _subnet_report(self, subnet: SubnetReach, since: float, now: float) -> SubnetReport:
+        arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]
+        tried = [self._tried[link] for name in subnet.links if (link := Link(name, subnet.is_ipv6)) in self._tried]
+        return SubnetReport(
+            subnet.network, age(since, now), bool(subnet.links),
+            [Path(relay, age(x.at, now), age(x.thrice_since, now)) for relay, x in arrivals if x.at > -math.inf],
+            age(max((each.informed_at for each in subnet.links.values()), default=-math.inf), now),
+            age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
+        )  # fmt: skip
+
+    def _run_trial(self, now: float) -> Deferred[Trial]:
+        """Ask on each link as a client would, and ask the clients' DNS servers. Concurrent callers share one trial."""
+        if self._trial is not None:
+            return self._trial
+        served, reach = [subnet for subnet in self._used() if subnet.is_served], self._node.subnets.reach
+        told = {subnet.network: reach.told(subnet) for subnet in served}
+        offered = [Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers) for network, x in told.items()]
+        links = dict.fromkeys(Link(name, subnet.is_ipv6) for subnet in served for name in subnet.links)
+        resolvers = dict.fromkeys(address for each in offered for address in each.dns_servers)
+
+        def conclude(results: Results) -> Trial:
+            self._tried = {
+                link: (results.began_at, [Answer(*each) for each in found]) for link, found in results.answers.items()
+            }
+            self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
+            return Trial(offered, [Resolver(*each) for each in results.resolvers.items()], self.problems())
+
+        def end(outcome: Trial | Exception) -> None:
+            self._trial = None
+
+        trial = self._trial = self.examine(Examination(list(links), list(resolvers))).map(conclude)
+        trial.then(end)
+        return trial

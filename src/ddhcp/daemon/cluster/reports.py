@@ -1,0 +1,126 @@
+"""What servers tell each other about their subnets, and its encoding: compressed JSON, with each record as an array.
+
+A reader ignores further items of a record, so a later version may append fields. Ages are in milliseconds before the
+report was made, because the servers' clocks differ.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from functools import cache
+from typing import Any, Final, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
+
+NEVER: Final = 10**12  # the age of what has not happened
+MAX_REPORT_BYTES: Final = 1 << 22  # uncompressed; enough for 16,384 relay agents
+
+T = TypeVar("T")
+
+
+class Path(NamedTuple):
+    """The clients' messages on a link (``relay`` is "") or through a relay agent, as in the core's ``Arrival``."""
+
+    relay: str
+    age: int
+    thrice_age: int
+
+
+class Answer(NamedTuple):
+    """A reply to a trial request: its source address, and its server identifier or DUID."""
+
+    source: str
+    server: str
+
+
+class SubnetReport(NamedTuple):
+    """A subnet that the sender has served for ``served_age``.
+
+    ``informed_age``: of its last reply to a trial request on the link. ``trial_age``: of its own last trial request
+    there, which got the ``answers``.
+    """
+
+    network: str
+    served_age: int
+    is_on_link: bool
+    paths: list[Path]
+    informed_age: int
+    trial_age: int
+    answers: list[Answer]
+
+
+class Report(NamedTuple):
+    """A server's evidence. ``identifiers``: its machine's IP addresses, and its DUID."""
+
+    identifiers: list[str]
+    subnets: list[SubnetReport]
+
+
+class Offered(NamedTuple):
+    """What the sender tells the clients of a subnet, as in the core's ``Told``."""
+
+    network: str
+    lacks_router: bool
+    lacks_dns: bool
+    dns_servers: list[str]
+
+
+class Resolver(NamedTuple):
+    """A DNS server that the sender has asked. ``fault``: why clients cannot use it, or ""."""
+
+    address: str
+    fault: str
+
+
+class Complaint(NamedTuple):
+    """One of the sender's health problems."""
+
+    name: str
+    is_failing: bool
+    text: str
+
+
+class Trial(NamedTuple):
+    """A server's part of ``ddhcpctl check``, beside the trial requests, whose results are in its next report."""
+
+    offered: list[Offered]
+    resolvers: list[Resolver]
+    problems: list[Complaint]
+
+
+def age(at: float, now: float) -> int:
+    """Convert an instant, which may be minus infinity, to an age."""
+    return int(max(0.0, min(NEVER, (now - at) * 1000)))
+
+
+def pack(record: Report | Trial) -> bytes:
+    """Encode a report or the result of a trial."""
+    return zlib.compress(json.dumps(record, separators=(",", ":")).encode())
+
+
+def unpack(kind: type[T], data: bytes) -> T | None:
+    """Decode a record of type ``kind``; None if it is malformed or too large."""
+    try:
+        found: T = _typed(kind, json.loads(zlib.decompressobj().decompress(data, MAX_REPORT_BYTES)))
+    except (zlib.error, ValueError, RecursionError):
+        return None
+    return found
+
+
+def _typed(kind: Any, value: object) -> Any:
+    """Check a decoded value against a type, and build its records. Raises ValueError."""
+    if kind in (str, bool, int):
+        if type(value) is not kind or (isinstance(value, int) and not 0 <= value <= NEVER):
+            raise ValueError("wrong value")
+        return value
+    if not isinstance(value, list):
+        raise ValueError("not an array")
+    if get_origin(kind) is list:
+        (item,) = get_args(kind)
+        return [_typed(item, each) for each in value]
+    fields = _fields(kind)
+    return kind(*(_typed(field, each) for field, each in zip(fields, value[: len(fields)], strict=True)))
+
+
+@cache
+def _fields(record: type) -> tuple[Any, ...]:
+    return tuple(get_type_hints(record).values())

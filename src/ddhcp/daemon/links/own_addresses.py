@@ -1,0 +1,76 @@
+"""Follow this machine's IP addresses: which of them expire, are deprecated, or have left a client interface."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections import OrderedDict
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import Final
+
+from ...core.state.limits import remember
+from .interfaces import ChangeMonitor, all_addresses
+
+MAX_FORMER: Final = 256  # addresses that are gone; the oldest is forgotten
+_IFA_F_DEPRECATED: Final = 0x20
+_IFA_F_PERMANENT: Final = 0x80
+
+
+@dataclass(frozen=True, slots=True)
+class OwnAddress:
+    """An address of a client interface. ``is_dynamic``: it has a lifetime, as one from a DHCP client does."""
+
+    interface: str
+    address: IPv4Address | IPv6Address
+    is_dynamic: bool = False
+    is_deprecated: bool = False
+    is_gone: bool = False
+
+
+class OwnAddresses:
+    """Call :meth:`refresh` when ``fileno()`` is readable. ``client_names()``: the client interfaces."""
+
+    def __init__(self, client_names: Callable[[], Collection[str]]) -> None:
+        self._client_names = client_names
+        self._monitor = ChangeMonitor()
+        self._of_machine: set[IPv4Address | IPv6Address] = set()
+        self._present: list[OwnAddress] = []
+        self._former: OrderedDict[IPv4Address | IPv6Address, str] = OrderedDict()  # with the interface
+        self.refresh()
+
+    def fileno(self) -> int:
+        """The descriptor to poll for changed addresses."""
+        return self._monitor.fileno()
+
+    def refresh(self) -> None:
+        """Read the addresses again. The earlier ones stay in force if that fails."""
+        with contextlib.suppress(OSError):
+            self._monitor.drain()
+            wanted = self._client_names()
+            names = {index: name for index, name in socket.if_nameindex() if name in wanted}
+            found = [(index, ip_address(address), flags) for index, address, flags in all_addresses()]
+            self._of_machine = {address for _, address, _ in found}
+            for each in self._present:
+                if each.address not in self._of_machine:
+                    remember(self._former, each.address, each.interface, MAX_FORMER)
+            self._present = [
+                OwnAddress(names[index], address, not flags & _IFA_F_PERMANENT, bool(flags & _IFA_F_DEPRECATED))
+                for index, address, flags in found
+                if index in names
+            ]
+
+    def of_machine(self) -> list[str]:
+        """Return the addresses of all interfaces, but for those of the loopback network."""
+        return sorted(str(address) for address in self._of_machine if not address.is_loopback)
+
+    def of_clients(self) -> tuple[OwnAddress, ...]:
+        """Return the present and former addresses of the client interfaces."""
+        self.refresh()  # the set of client interfaces changes without a notification
+        gone = [OwnAddress(name, x, is_gone=True) for x, name in self._former.items() if x not in self._of_machine]
+        return (*self._present, *gone)
+
+    def close(self) -> None:
+        """Stop following the addresses."""
+        self._monitor.close()

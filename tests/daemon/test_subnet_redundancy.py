@@ -1,0 +1,285 @@
+"""Each subnet's redundancy follows from the messages that reach its servers; on a pair in virtual time."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import zlib
+from dataclasses import replace
+from ipaddress import IPv4Address, ip_address
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import AddressRange, Network, Profile, Subnet, Subnet6
+from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
+from ddhcp.daemon.cluster import reports
+from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
+from ddhcp.daemon.links.own_addresses import OwnAddress
+from ddhcp.daemon.links.trial import Results
+from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.dhcp import constants as c
+from ddhcp.dhcp6 import Relay
+from ddhcp.dhcp6 import constants as c6
+from support.dhcp6 import SUBNET, address, prefix
+from support.managed_lan6 import ManagedLan6
+from support.segment import say
+
+LAN, LAN6, FAR, FAR6 = "10.0.0.128/25", "2001:db8:1::/64", "10.20.0.0/24", "2001:db8:2::/64"
+RELAY, OTHER_RELAY = 0x0A140001, 0x0A140002
+BEHIND_RELAYS = Subnet(Network(0x0A140000, 24), relays=(Network(RELAY, 32), Network(OTHER_RELAY, 32)))
+BOTH = (0, 1)
+
+
+@pytest.fixture
+def lan(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        yield ManagedLan6(tmp_path, monkeypatch, resources)
+
+
+def compare(lan):
+    lan.pass_time(ASK_EVERY_S + 1)
+
+
+def judged(lan, network, at=0):
+    found = lan.servers[at].ask("subnets")
+    return next(row["redundancy"] for row in found["subnets"] + found["subnets6"] if row["network"] == network)
+
+
+def states(lan, network, at=0):
+    found = judged(lan, network, at)
+    return found["state"], {server["name"]: server["state"] for server in found["servers"]}
+
+
+def warnings(lan, name, at=0):
+    return [each["text"] for each in lan.servers[at].ask("status")["problems"] if each["name"] == name]
+
+
+def discover(lan, to, times=1, **fields):
+    for number in range(times):
+        for server in to:
+            lan.client_sends(server, say(c.DISCOVER, 100 + number, **fields))
+        lan.pass_time(2)
+
+
+def test_a_subnet_is_unproven_until_a_client_reaches_both_and_again_a_day_later(lan):
+    compare(lan)
+    assert judged(lan, LAN)["state"] == "unproven"
+    assert lan.servers[0].ask("status")["health"] == "ok"
+    lan.arrive(1)
+    compare(lan)
+    for at in BOTH:
+        assert states(lan, LAN, at) == ("redundant", {"attic": "proven", "cellar": "proven"})
+    assert lan.servers[0].ask("status")["subnet_redundancy"] == {"redundant": 1, "unproven": 1, "single": 0, "none": 0}
+    lan.run_for(EVIDENCE_LASTS_S)
+    assert judged(lan, LAN)["state"] == "unproven"
+
+
+def test_both_servers_warn_of_one_that_clients_stop_reaching_until_they_do_again(lan):
+    lan.arrive(1)
+    lan.pass_time(5)
+    discover(lan, [0], 2)
+    compare(lan)
+    assert judged(lan, LAN)["state"] == "redundant"  # two broadcasts may just be lost
+    discover(lan, [0])
+    compare(lan)
+    for at in BOTH:
+        (text,) = warnings(lan, "subnet-not-redundant", at)
+        assert f"{LAN}. Clients' messages do not reach cellar: allow UDP port 67" in text
+    assert "do not reach cellar" in " ".join(lan.servers[0].ctl("subnets").split())
+    assert f'ddhcp_subnet_possible_servers{{subnet="{LAN}"}} 1.0' in lan.servers[0].http("/metrics")
+    discover(lan, BOTH)
+    compare(lan)
+    assert lan.servers[0].ask("status")["health"] == "ok"
+
+
+def test_the_warning_holds_steadily_while_clients_keep_coming(lan):
+    discover(lan, [0], 10)
+    for _ in range(12):
+        discover(lan, [0])
+        assert all(warnings(lan, "subnet-not-redundant", at) for at in BOTH)
+
+
+def test_unicast_renewals_are_no_evidence_against_the_partner(lan):
+    (client,) = lan.arrive(1)
+    for _ in range(5):
+        renewal = say(c.REQUEST, client, ciaddr=lan.held[client]).encode()
+        lan.feed(0, e.DhcpReceived("client0", renewal, lan.held[client], lan.client_link(0).address))
+        lan.pass_time(5)
+    compare(lan)
+    assert judged(lan, LAN)["state"] == "redundant"
+
+
+def test_clients_that_came_while_a_server_had_no_link_do_not_count_against_it(lan):
+    lan.feed(1, e.ClientLinkDown("client0"))
+    discover(lan, [0], 8)
+    assert states(lan, LAN) == ("single", {"attic": "proven", "cellar": "not-serving"})
+    lan.feed(1, e.ClientLinkUp(lan.client_link(1)))
+    compare(lan)
+    assert states(lan, LAN) == ("unproven", {"attic": "proven", "cellar": "unproven"})
+
+
+def test_each_relay_must_reach_both_servers(lan):
+    lan.edit(subnets=(BEHIND_RELAYS,))
+    compare(lan)
+    discover(lan, BOTH, giaddr=RELAY)
+    compare(lan)
+    assert judged(lan, FAR)["state"] == "redundant"
+    discover(lan, [1], giaddr=OTHER_RELAY)
+    compare(lan)
+    assert judged(lan, FAR)["state"] == "unproven"
+    discover(lan, [1], 2, giaddr=OTHER_RELAY)
+    discover(lan, BOTH, giaddr=RELAY)
+    compare(lan)
+    (text,) = warnings(lan, "subnet-not-redundant")
+    assert f"{FAR}. Messages from relay 10.20.0.2 do not reach attic" in text
+
+
+@pytest.mark.parametrize(("network", "relays"), [(LAN6, ()), (FAR6, [Relay(0, address("2001:db8:2::1"), 1)])])
+def test_dhcp6_clients_must_reach_both_servers(lan, network, relays):
+    lan.edit(subnets6=(SUBNET, Subnet6(prefix(FAR6), relays=(prefix(FAR6),))))
+    compare(lan)
+    for _ in range(3):
+        lan.client(at=0, relays=relays).send(c6.SOLICIT)
+        lan.pass_time(2)
+    compare(lan)
+    (text,) = warnings(lan, "subnet-not-redundant")
+    assert network in text
+    assert "UDP port 547" in text
+    lan.client(relays=relays).send(c6.SOLICIT)
+    compare(lan)
+    assert judged(lan, network)["state"] == "redundant"
+
+
+def test_a_server_that_has_not_heard_an_unlisted_dhcp6_relay_yet_is_unproven(lan):
+    lan.edit(subnets6=(SUBNET, Subnet6(prefix(FAR6))))
+    compare(lan)
+    for expected in ("unproven", "unproven", "unreached"):
+        lan.client(at=0, relays=[Relay(0, address("2001:db8:2::1"), 1)]).send(c6.SOLICIT)
+        compare(lan)
+        assert [states(lan, FAR6, at)[1]["cellar"] for at in BOTH] == [expected] * 2
+
+
+def test_a_subnet_without_a_server_is_reported_unless_it_has_nothing_to_lease(lan):
+    idle = Subnet(Network(0x0A150000, 24), is_dynamic=False)
+    lan.edit(subnets=(replace(BEHIND_RELAYS, relays=()), idle))
+    assert [judged(lan, network)["state"] for network in (FAR, "10.21.0.0/24")] == ["none", "unused"]
+    (text,) = warnings(lan, "subnet-unserved")
+    assert f"serve {FAR}. attic has no client interface there" in text
+
+
+def test_a_dead_partner_is_absent_and_a_retired_one_is_not_listed(lan):
+    lan.arrive(1)
+    compare(lan)
+    lan.kill(1)
+    assert states(lan, LAN) == ("single", {"attic": "proven", "cellar": "absent"})
+    assert not warnings(lan, "subnet-not-redundant")
+    lan.servers[0].ask("retire", node="cellar")
+    assert states(lan, LAN) == ("single", {"attic": "proven"})
+    found = lan.servers[0].ask("subnets")
+    assert [row["servers"] for row in found["subnets"] + found["subnets6"]] == [["attic"], ["attic"]]
+
+
+def test_reports_of_many_subnets_take_several_messages(lan):
+    many = [
+        Subnet(Network(0x0B000000 + (n << 8), 24), relays=(Network(0x0B000001 + (n << 8), 32),)) for n in range(400)
+    ]
+    lan.edit(
+        subnets=tuple(replace(x, ranges=(AddressRange(x.network.prefix + 9, x.network.prefix + 9),)) for x in many)
+    )
+    compare(lan)
+    discover(lan, BOTH, giaddr=many[-1].network.prefix + 1)
+    compare(lan)
+    assert len(reports.pack(lan.servers[0].api.cluster.evidence.reports[b""].report)) > 1024
+    assert judged(lan, str(many[-1].network))["state"] == "redundant"
+
+
+class Mesh(ManagedLan6):
+    def client_link(self, number):
+        return e.ClientLink("client0", 0x0A000002, 24, b"\x02\0\0\0\0\x01")
+
+    def client_link6(self, number):
+        return super().client_link6(0)
+
+
+def test_mesh_nodes_have_clients_of_their_own_and_exchange_no_reports(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        mesh = Mesh(tmp_path, monkeypatch, resources)
+        discover(mesh, [0], 5)
+        compare(mesh)
+        assert not mesh.servers[0].api.cluster.evidence.reports
+        found = mesh.servers[0].ask("check")
+        assert [each["state"] for each in found["servers"]] == ["checked", "checked"]
+        assert {row["redundancy"]["state"] for row in found["subnets"]} == {"unproven"}
+        assert {each["name"] for each in found["findings"]} == {"no-router", "no-dns-server"}
+
+
+def test_a_partner_that_sends_no_report_is_proven_by_its_answer_to_the_check(lan, monkeypatch):
+    attic, cellar = (server.api.cluster.evidence for server in lan.servers)
+    monkeypatch.setattr(cellar, "handle_request", lambda *_: None)
+    discover(lan, BOTH, 3)
+    compare(lan)
+    assert states(lan, LAN) == ("unproven", {"attic": "proven", "cellar": "unproven"})
+    attic.examine = lambda wanted: settled(Results({wanted.links[0]: [("10.0.0.3", "10.0.0.3")]}, {}, lan.now))
+    assert "not-checked" in [each["name"] for each in lan.servers[0].ask("check")["findings"]]
+    assert judged(lan, LAN)["state"] == "redundant"
+
+
+def test_the_check_names_a_missing_router_unless_it_is_omitted_on_purpose(lan):
+    def findings():
+        return {each["name"] for each in json.loads(lan.servers[0].http("/api/v1/check", "POST"))["findings"]}
+
+    options = {c.OPT_ROUTER: b"", c.OPT_DNS: b""}
+    lan.edit(subnets=(BEHIND_RELAYS,))
+    lacking = [each["text"] for each in lan.servers[0].ask("check")["findings"] if FAR in each["text"]]
+    assert len(lacking) == 2
+    assert findings() == {"no-router", "no-dns-server"}
+    lan.edit(subnets=(replace(BEHIND_RELAYS, profile=Profile(options=options)),))
+    assert not [each for each in lan.servers[0].ask("check")["findings"] if FAR in each["text"]]
+
+
+def own(text, **state):
+    return OwnAddress("client0", ip_address(text), **state)
+
+
+@pytest.mark.parametrize(
+    ("addresses", "said"),
+    [
+        ([own("10.0.0.130"), own("2001:db8:1::2", is_dynamic=True)], ""),
+        ([own("10.0.0.130", is_dynamic=True)], "10.0.0.130 on client0 is leased from a DHCP server"),
+        ([own("10.0.0.130", is_dynamic=True), own("10.0.0.131")], ""),
+        ([own("2001:db8:1::2", is_deprecated=True), own("2001:db8:2::2")], "2001:db8:1::2 on client0 is deprecated"),
+        ([own("2001:db8:1::2", is_deprecated=True), own("2001:db8:1::9")], ""),
+        ([own("2001:db8:1::2", is_gone=True), own("2001:db8:2::2")], "2001:db8:1::2 on client0 is gone"),
+        ([own("2001:db8:7::2", is_gone=True)], ""),
+    ],
+)
+def test_a_server_reports_an_address_that_it_cannot_keep(lan, addresses, said):
+    state = DaemonState("server0", True, ("client0",), (), "sqlite", None, 10.0, addresses=tuple(addresses))
+    lan.servers[0].daemon_state = lambda: state
+    assert [said in text for text in warnings(lan, "own-address")] == ([True] if said else [])
+
+
+def test_a_server_reports_that_a_client_has_its_address(lan):
+    (client,) = lan.arrive(1)
+    state = replace(lan.servers[0].daemon_state(), addresses=(own(IPv4Address(lan.held[client])),))
+    lan.servers[0].daemon_state = lambda: state
+    assert "is leased to a client too" in warnings(lan, "own-address")[0]
+
+
+JSON = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3), st.lists)
+
+
+@given(st.binary() | JSON.map(lambda value: zlib.compress(json.dumps(value).encode())))
+def test_a_malformed_report_is_dropped(data):
+    found = reports.unpack(reports.Report, data)
+    assert found is None or reports.unpack(reports.Report, reports.pack(found)) == found
+
+
+def test_a_report_may_gain_fields():
+    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], "new"]], "new"]
+    found = reports.unpack(reports.Report, zlib.compress(json.dumps(later).encode()))
+    assert found.subnets[0].paths == [reports.Path("", 2, 3)]
