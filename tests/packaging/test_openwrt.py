@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import subprocess
@@ -11,26 +10,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-RECIPE = ROOT / "packaging" / "openwrt"
-FILES = RECIPE / "files"
-
-# Stubs of /lib/functions.sh and /lib/functions/procd.sh. As on OpenWrt, the UCI file is sourced as a shell script.
-# The chosen procd parameter is printed, one word per line.
-OPENWRT = r"""
-config() { section=${2:-unnamed$((count += 1))}; sections="$sections $1=$section"; }
-option() { eval "value_${section}_$1=\$2"; }
-config_load() { [ "$1" = ddhcpd ] && . "$CONFIG"; }
-config_get() { eval "$1=\${value_$2_$3:-\$4}"; }
-config_get_bool() { config_get "$@"; }
-config_foreach() { for each in $sections; do [ "${each%%=*}" != "$2" ] || "$1" "${each#*=}"; done; }
-procd_append_param() { [ "$1" != "$PARAMETER" ] || { shift; printf '%s\n' "$@"; }; }
-procd_set_param() { procd_append_param "$@"; }
-procd_open_instance() { :; }
-procd_close_instance() { :; }
-. "$SERVICE"
-start_service
-"""
+from support.openwrt import FILES, RECIPE, ROOT, configure_gluon, started
 
 EXPECTED = {
     "client-interfaces": '["br-client"]', "server-interface": '"bat0"', "network": '"10.0.0.0/16"', "block-bits": "3",
@@ -65,20 +45,6 @@ def test_depends_covers_every_import() -> None:
     packaged = [path for path in source.rglob("*.py") if not str(path.relative_to(source)).startswith(skipped)]
     assert packaged
     assert [(path, name) for path in packaged for name in absent.findall(path.read_text())] == []
-
-
-def started(configuration: str, directory: Path, parameter: str = "command") -> list[str]:
-    """Return a parameter that the service passes to procd; empty if it starts nothing."""
-    path = directory / "ddhcpd"
-    path.write_text(configuration)
-    environment = {
-        "PATH": os.environ["PATH"],
-        "CONFIG": str(path),
-        "PARAMETER": parameter,
-        "SERVICE": str(FILES / "ddhcpd.init"),
-    }
-    command = ["busybox", "sh", "-e", "-c", f"sections= count=0\n{OPENWRT}"]
-    return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.splitlines()
 
 
 def settings(words: list[str]) -> dict[str, str]:
@@ -132,7 +98,7 @@ def test_server_interface_defaults_to_the_client_bridge(tmp_path: Path) -> None:
     assert found["server-interface"] == '"br-client"'
 
 
-@pytest.mark.parametrize("script", ["ddhcpd.init", "ddhcpd.hook"])
+@pytest.mark.parametrize("script", ["ddhcpd.init", "ddhcpd.hook", "gluon/service"])
 def test_scripts_parse_in_busybox_sh(script: str) -> None:
     subprocess.run(["busybox", "sh", "-n", str(FILES / script)], check=True)
 
@@ -144,9 +110,52 @@ def test_packaged_files_run_with_only_the_standard_library(program: str, tmp_pat
     for name in recipe_words("LEFT_OUT"):
         path = package / name
         shutil.rmtree(path) if path.is_dir() else path.unlink()
-    start = "import sys; sys.path.insert(0, sys.argv.pop(1)); sys.argv = sys.argv[1:]; "
-    start += f"exec(open({str(FILES / 'launcher')!r}).read())"
-    command = [sys.executable, "-I", "-S", "-c", start, str(tmp_path), f"/usr/bin/{program}", "--help"]
+    python = tmp_path / "python3"  # -S hides the installed libraries, and -I would ignore PYTHONPATH
+    path = f"import sys; sys.path.insert(0, '{tmp_path}')"
+    python.write_text(f'#!/bin/sh\nflag=$1 code=$3; shift 3; exec {sys.executable} $flag -S -c "{path}; $code" "$@"\n')
+    python.chmod(0o755)
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin" / program).symlink_to(FILES / "launcher")
+    command = ["env", f"PATH={tmp_path}", "/bin/sh", str(tmp_path / "bin" / program), "--help"]
     shown = subprocess.run(command, capture_output=True, text=True, check=False)
     assert shown.returncode == 0, shown.stderr
-    assert shown.stdout.startswith("usage: ")
+    assert shown.stdout.startswith(f"usage: {program} ")
+
+
+def test_the_recipe_installs_every_file() -> None:
+    installed = set(re.findall(r"\./files/(\S+)", (RECIPE / "Makefile").read_text()))
+    assert installed == {str(path.relative_to(FILES)) for path in FILES.rglob("*") if path.is_file()}
+
+
+def test_gluon_takes_the_settings_from_its_site(tmp_path: Path) -> None:
+    site = "prefix4 = '10.8.0.0/18', next_node = {ip4 = '10.8.0.1'}, ddhcpd = {range = '10.8.32.0/22', block_size = 3}"
+    files = configure_gluon(site)
+    found = settings(started(files["ddhcpd"], tmp_path))
+    expected = {
+        "network": '"10.8.32.0/22"', "block-bits": "3", "block-timeout": "300", "client-interfaces": '["br-client"]',
+        "server-identifier": '"10.8.0.1"', "subnet-mask": '"255.255.192.0"',
+    }  # fmt: skip
+    assert {key: found.get(key) for key in expected} == expected
+    rules = [dict(re.findall(r"option (\w+) '(.*)'", rule)) for rule in files["firewall"].split("config rule")[1:]]
+    opened = {(rule["src"], rule["dest_port"]) for rule in rules if rule["target"] == "ACCEPT"}
+    assert opened == {("mesh", "1234-1235"), ("mesh", "67"), ("loc_client", "67")}
+
+
+@pytest.mark.parametrize(
+    ("section", "before", "starts"),
+    [
+        ("", "enabled = '0'", True),  # as the package is installed
+        ("enabled = false", "enabled = '0'", False),
+        ("", "enabled = '0', block_network = '10.8.0.0/18'", False),
+        ("enabled = false", "enabled = '1', block_network = '10.8.0.0/18'", True),
+    ],
+)
+def test_gluon_keeps_the_owners_choice(section: str, before: str, starts: bool, tmp_path: Path) -> None:
+    files = configure_gluon(
+        f"prefix4 = '10.8.0.0/18', next_node = {{ip4 = '10.8.0.1'}}, ddhcpd = {{{section}}}", before
+    )
+    assert bool(started(files["ddhcpd"], tmp_path)) == starts
+
+
+def test_a_gluon_site_without_ipv4_gets_no_server() -> None:
+    assert "ddhcpd" not in configure_gluon("")

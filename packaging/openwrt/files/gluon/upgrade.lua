@@ -1,0 +1,48 @@
+#!/usr/bin/lua
+-- Opens Gluon's firewall, and copies the section ddhcpd of site.conf to /etc/config/ddhcpd.
+
+local site = require 'gluon.site'
+local uci = require('simple-uci').cursor()
+
+local function accept(name, zone, family, ports, source)
+	uci:section('firewall', 'rule', name, {
+		name = name, src = zone, src_ip = source, family = family, proto = 'udp', dest_port = ports, target = 'ACCEPT',
+	})
+end
+
+accept('ddhcp_peers', 'mesh', 'ipv6', '1234-1235', 'fe80::/10')
+accept('ddhcp_broadcasts', 'mesh', 'ipv4', '67') -- they arrive on br-client
+accept('ddhcp_renewals', 'loc_client', 'ipv4', '67') -- they arrive on local-node
+uci:save('firewall')
+
+local network, next_node = site.ddhcpd.range(site.prefix4()), site.next_node.ip4()
+if not (network and next_node and site.prefix4()) then
+	return
+end
+
+-- Once the node is configured, its owner's choice survives upgrades.
+local is_configured = uci:get('ddhcpd', 'settings', 'block_network')
+uci:section('ddhcpd', 'ddhcpd', 'settings', {
+	enabled = is_configured and uci:get('ddhcpd', 'settings', 'enabled') or site.ddhcpd.enabled(true),
+	block_network = network,
+	block_size_pow = site.ddhcpd.block_size(),
+	block_timeout = site.ddhcpd.block_timeout(),
+	tentative_timeout = site.ddhcpd.tentative_timeout(),
+	spare_leases = site.ddhcpd.spare_leases(),
+	dhcp_lease_time = site.ddhcpd.dhcp_lease_time(),
+})
+
+local function set_option(name, code, address)
+	uci:section('ddhcpd', 'dhcp_option', name, {code = code, len = 4, payload = address})
+end
+
+-- Clients get the mask of the whole mesh, of which the pool may be a part.
+local mask = 2 ^ 32 - 2 ^ (32 - tonumber(site.prefix4():match('%d+$')))
+local function octet(shift)
+	return math.floor(mask / 2 ^ shift) % 256
+end
+
+-- The names are those of the ddhcpd package, so that its sections are replaced.
+set_option('netmask', 1, ('%d.%d.%d.%d'):format(octet(24), octet(16), octet(8), octet(0)))
+set_option('server_identify', 54, next_node)
+uci:save('ddhcpd')

@@ -1,0 +1,79 @@
+"""Run the scripts of the OpenWrt package, with stubs of OpenWrt's and Gluon's libraries."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+RECIPE = ROOT / "packaging" / "openwrt"
+FILES = RECIPE / "files"
+
+# Stubs of /lib/functions.sh and /lib/functions/procd.sh. As on OpenWrt, the UCI file is sourced as a shell script.
+# The chosen procd parameter is printed, one word per line.
+OPENWRT = r"""
+config() { section=${2:-unnamed$((count += 1))}; sections="$sections $1=$section"; }
+option() { eval "value_${section}_$1=\$2"; }
+config_load() { [ "$1" = ddhcpd ] && . "$CONFIG"; }
+config_get() { eval "$1=\${value_$2_$3:-\$4}"; }
+config_get_bool() { config_get "$@"; }
+config_foreach() { for each in $sections; do [ "${each%%=*}" != "$2" ] || "$1" "${each#*=}"; done; }
+procd_append_param() { [ "$1" != "$PARAMETER" ] || { shift; printf '%s\n' "$@"; }; }
+procd_set_param() { procd_append_param "$@"; }
+procd_open_instance() { :; }
+procd_close_instance() { :; }
+. "$SERVICE"
+start_service
+"""
+
+# Stubs of gluon.site, in which every path exists and is called with its default, and of simple-uci.
+GLUON = """
+local function wrap(value)
+    return setmetatable({}, {
+        __index = function(_, key) return wrap((value or {})[key]) end,
+        __call = function(_, default) if value == nil then return default end return value end,
+    })
+end
+local uci = {}
+function uci:get(_, _, option) return before[option] end
+function uci:section(file, kind, name, values)
+    self[file] = (self[file] or '') .. ("config %s '%s'\\n"):format(kind, name)
+    for key, value in pairs(values) do
+        self[file] = self[file] .. ("option %s '%s'\\n"):format(key, ({[true] = 1, [false] = 0})[value] or value)
+    end
+end
+function uci:save(file) io.write('#', file, '\\n', self[file]) end
+package.loaded['gluon.site'] = wrap(site)
+package.loaded['simple-uci'] = {cursor = function() return uci end}
+"""
+
+
+def started(configuration: str, directory: Path, parameter: str = "command") -> list[str]:
+    """Return a parameter that the service passes to procd; empty if it starts nothing."""
+    path = directory / "ddhcpd"
+    path.write_text(configuration)
+    environment = {
+        "PATH": os.environ["PATH"],
+        "CONFIG": str(path),
+        "PARAMETER": parameter,
+        "SERVICE": str(FILES / "ddhcpd.init"),
+    }
+    command = ["busybox", "sh", "-e", "-c", f"sections= count=0\n{OPENWRT}"]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.splitlines()
+
+
+def lua(prelude: str, script: str) -> str:
+    command = ["lua5.1", "-e", prelude, str(FILES / "gluon" / script)]
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+def configure_gluon(site: str, before: str = "") -> dict[str, str]:
+    """Return the UCI files that the upgrade script saves, by name. The arguments are the contents of Lua tables."""
+    saved = lua(f"site, before = {{{site}}}, {{{before}}}\n{GLUON}", "upgrade.lua")
+    return dict(file.split("\n", 1) for file in saved.split("#")[1:])
+
+
+def ebtables_rules() -> list[str]:
+    """Return the rules that the package adds to Gluon's."""
+    return lua("rule = print", "ebtables.lua").splitlines()
