@@ -6,12 +6,14 @@ import json
 import zlib
 
 import pytest
-from test_ipv6_settings import DUAL_STACK, HOST, SUBNET, policy_of
+from test_ipv6_settings import DUAL_STACK, HOST, SUBNET, policy_of, settings_of
 from test_shared_config import Cluster
 
 from ddhcp.core.ipv6.prefix import address_text
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.shared_config import records
+from ddhcp.daemon.core_config import node_config, pool_network
+from ddhcp.daemon.shared_config import document, records
+from ddhcp.daemon.shared_config.overlay import overlay
 from ddhcp.daemon.shared_config.records import Record
 
 MAC = "02:00:00:00:00:01"
@@ -98,3 +100,32 @@ def test_a_subnet_is_edited_alone(cluster: Cluster) -> None:
     shown = cluster.run(1, "subnet-settings", network="2001:db8:1::/64")
     assert (shown["dns_servers"], shown["ranges"]) == (["fd00::53"], ["2001:db8:1::500-2001:db8:1::5ff"])
     assert cluster.hosts[1].node.config.policy.subnets6[0].profile.options6.keys() == {23, 31}
+
+
+FOLLOWING = "".join(f'[[subnet]]\nnetwork = "::/64"\ninterface = "lan{number}"\n' for number in (0, 1))
+
+
+def test_the_interface_is_shared_for_a_subnet_that_follows_it_and_for_no_other() -> None:
+    cluster = Cluster()
+    answer = cluster.run(0, "config-apply", toml=FOLLOWING + SUBNET + 'interface = "lan2"\n')
+    policy = cluster.hosts[1].node.config.policy
+    assert [each.interface for each in (*policy.followed6, *policy.subnets6)] == ["lan0", "lan1", ""]
+    assert answer["ignored"] == ["subnet.interface"]
+    assert cluster.run(2, "config-apply", toml=cluster.run(1, "config-show")["toml"], prune=True)["changes"] == []
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ('interface = "eth0"', {"eth0", "lan1", "lan2"}),
+        ('interface = "eth0"\n[[subnet]]\nnetwork = "::/64"\ninterface = "eth1"', {"eth0", "eth1", "lan2"}),
+        ('name = "guests"\ninterface = "eth2"', {"lan0", "lan1", "eth2"}),
+    ],
+)
+def test_a_local_file_overrides_that_interface_by_name_or_else_in_order(own: str, expected: set[str]) -> None:
+    values = document.read(FOLLOWING + '[[subnet]]\nnetwork = "::/64"\nname = "guests"\ninterface = "lan2"', "f").values
+    shared = records.RecordMap({key: Record(key, value, 1, "") for key, value in values.items()})
+    local = settings_of(f'[[subnet]]\nnetwork = "::/64"\n{own}')
+    effective = overlay(local, shared, lambda settings: node_config(settings, pool_network(settings, [])))
+    assert {each.interface for each in effective.config.policy.followed6} == expected
+    assert not effective.rejected

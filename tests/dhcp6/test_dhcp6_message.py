@@ -96,7 +96,7 @@ def test_the_relay_nearest_to_the_client_that_knows_says_where_it_is() -> None:
         ),
         (c.INFORMATION_REQUEST, *["valid"] * 4),
         *((kind, *["reply"] * 4) for kind in (c.ADVERTISE, c.REPLY, c.RECONFIGURE)),
-        *((kind, *["message-type"] * 4) for kind in (0, 14, 36, 255)),
+        *((kind, *["message-type"] * 4) for kind in (0, 14, 38, 255)),
     ],
 )
 def test_each_type_needs_its_identifiers(kind, without_either, with_client_id, with_server_id, with_both) -> None:
@@ -133,6 +133,7 @@ MALFORMED = [
     ("bad-ia", solicit(ias=[Ia(c.OPT_IA_PD, 1, leases=[IaLease(0, 129)])])),
     ("unexpected-ia", Message(c.INFORMATION_REQUEST, 1, ias=[Ia(c.OPT_IA_PD, 1)]).encode()),
     ("unexpected-ia", Message(c.INFORMATION_REQUEST, 1, {c.OPT_IA_TA: bytes(4)}).encode()),
+    ("bad-registration", Message(c.ADDR_REG_INFORM, 1, {1: bytes(8), 5: b"\1" * 24, c.OPT_ORO: b""}).encode()),
     ("too-many-ias", solicit(ias=[Ia(c.OPT_IA_NA, iaid) for iaid in range(dhcp6.MAX_IAS + 1)])),
     ("too-many-leases", solicit(ias=[Ia(c.OPT_IA_NA, 1, leases=[IaLease(1, 128)] * (dhcp6.MAX_IA_LEASES + 1))])),
 ]

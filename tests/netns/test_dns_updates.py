@@ -147,6 +147,20 @@ def test_the_next_server_is_tried(server: NameServer) -> None:
     assert server.dig("spare.home.example") == ["10.0.0.12"]
 
 
+def test_a_name_has_a_local_and_a_global_address_and_needs_no_ip6_arpa_zone(
+    server: NameServer, updates: DnsUpdates
+) -> None:
+    old, local, new = (
+        client("roamer", 9)._replace(address=int(ip_address(each))) for each in ("2001:db8::9", "fd00::9", "3fff::9")
+    )
+    updates.add(old)
+    updates.add(local, sibling=old)
+    updates.add(new, sibling=local)
+    assert sorted(server.dig(new.fqdn, "AAAA")) == ["3fff::9", "fd00::9"]
+    updates.remove(local, sibling=new)
+    assert server.dig(new.fqdn, "AAAA") == ["3fff::9"]
+
+
 def test_update_errors_name_the_setting_to_fix(server: NameServer, updates: DnsUpdates) -> None:
     pc = client("unlucky", 13)
     with pytest.raises(UpdateError, match="key-file") as error:

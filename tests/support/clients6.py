@@ -39,6 +39,10 @@ printf '%s\\n' '[Match]' Name=down0 '[Network]' DHCPPrefixDelegation=yes IPv6Acc
 mount --bind etc /etc
 SYSTEMD_LOG_TARGET=console exec PROGRAM
 """
+_AS_HOST = (
+    (" -N -P ", " -N "), (" 'ia_pd 2 down0/1/64'", ""), ("DHCP=ipv6", "DHCP=ipv6 IPv6AcceptRA=no"),
+    ("DHCPPrefixDelegation=yes", ""),
+)  # fmt: skip
 PROGRAMS = {"dhclient": _DHCLIENT, "dhcpcd": _DHCPCD, "networkd": _NETWORKD}
 
 
@@ -52,14 +56,17 @@ class Held:
 
 
 class Client:
-    """A requesting router, started at once."""
+    """A requesting router, started at once. Unless it ``is_router``, it asks for no prefix and makes no address."""
 
-    def __init__(self, site: Site, machine: int, link: int, program: str) -> None:
+    def __init__(self, site: Site, machine: int, link: int, program: str, *, is_router: bool = True) -> None:
         self.site, self.machine, self.link, self.program = site, machine, link, program
         site.plug(machine, link)
         site.run(machine, "ip link add down0 up type veth peer name down1; ip link set down1 up")
         networkd = shutil.which("systemd-networkd") or "/lib/systemd/systemd-networkd"
-        self.home = site.start(machine, PROGRAMS[program].replace("LINK", f"lan{link}").replace("PROGRAM", networkd))
+        script = PROGRAMS[program]
+        for as_router, as_host in () if is_router else _AS_HOST:
+            script = script.replace(as_router, as_host)
+        self.home = site.start(machine, script.replace("LINK", f"lan{link}").replace("PROGRAM", networkd))
 
     def __repr__(self) -> str:
         return f"{self.program} on link {self.link}"

@@ -161,6 +161,14 @@ class Client6:
         answers = self.lan.send6(request, self.at, source=source, sender_mac=self.mac)
         return max(answers, key=lambda x: (x.kind == c.REPLY, x.options.get(c.OPT_PREFERENCE, b"")), default=None)
 
+    def register(self, text, valid_s, source=None):
+        """Register a self-made address, and return the replies."""
+        value = address(text).to_bytes(16, "big") + valid_s.to_bytes(4, "big") * 2
+        options = {**self.options, c.OPT_CLIENT_ID: self.duid, c.OPT_IA_ADDRESS: value}
+        options.pop(c.OPT_ORO, None)
+        request = Message(c.ADDR_REG_INFORM, self.lan.rng.getrandbits(24), options, relays=self.relays)
+        return self.lan.send6(request, self.at, source=source or text, sender_mac=self.mac)
+
     def _accept(self, answer):
         if answer is not None:
             self.server_id = answer.server_id

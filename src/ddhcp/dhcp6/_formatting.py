@@ -75,6 +75,7 @@ def _format_vendor_class(data: bytes) -> str:
 _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.ADDRESS: _format_address,
     Kind.ADDRESSES: _format_addresses,
+    Kind.FLAG: lambda data: "true" if data else "false",
     Kind.U8: values.number_formatter(1),
     Kind.U32: values.number_formatter(4),
     Kind.MAX_RT: values.number_formatter(4),

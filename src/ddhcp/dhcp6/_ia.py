@@ -89,7 +89,7 @@ def decode_ia(kind: int, value: bytes) -> Ia:
     ia = Ia(kind, iaid, t1_s, t2_s)
     for code, inner in read_options(value, _HEADER_SIZE):
         if code == c.OPT_IA_ADDRESS and kind == c.OPT_IA_NA:
-            ia.leases.append(_decode_address(inner))
+            ia.leases.append(decode_address(inner))
         elif code == c.OPT_IA_PREFIX and kind == c.OPT_IA_PD:
             ia.leases.append(_decode_prefix(inner))
         elif code == c.OPT_STATUS_CODE:
@@ -97,7 +97,8 @@ def decode_ia(kind: int, value: bytes) -> Ia:
     return ia
 
 
-def _decode_address(value: bytes) -> IaLease:
+def decode_address(value: bytes) -> IaLease:
+    """Decode the value of an IA Address option. Raises DecodeError."""
     if len(value) < _ADDRESS_SIZE:
         raise DecodeError("bad-ia")
     address, preferred_s, valid_s = _read_address(value)

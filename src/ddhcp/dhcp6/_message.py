@@ -12,7 +12,7 @@ from ..dhcp import DecodeError, Fqdn
 from . import constants as c
 from ._addresses import is_link_local
 from ._fqdn import decode_fqdn6
-from ._ia import Ia, decode_ia
+from ._ia import Ia, IaLease, decode_address, decode_ia
 from ._wire import pack_option, read_codes, read_options, read_status, read_strings
 
 MAX_RELAYS: Final = 9  # relays discard a message whose hop count has reached 8 (RFC 8415 7.6, 19.1.2)
@@ -160,6 +160,11 @@ class Message:
         return decode_fqdn6(self.options.get(c.OPT_CLIENT_FQDN, b""))
 
     @property
+    def registered(self) -> IaLease:
+        """Option 5 outside any IA: the address of a registration (RFC 9686). Raises :class:`DecodeError`."""
+        return decode_address(self.options.get(c.OPT_IA_ADDRESS, b""))
+
+    @property
     def link_address(self) -> int:
         """The link-address that identifies the client's link (RFC 8415 13.1); 0 if no relay is a router.
 
@@ -198,7 +203,7 @@ class Message:
 
 def _relay_kind(kind: int) -> int:
     """Return the type of the relay messages that carry a message of this type."""
-    return c.RELAY_REPLY if kind in (c.ADVERTISE, c.REPLY, c.RECONFIGURE) else c.RELAY_FORWARD
+    return c.RELAY_REPLY if kind in c.SERVER_TYPES else c.RELAY_FORWARD
 
 
 def _unwrap(data: bytes, relays: list[Relay]) -> bytes:

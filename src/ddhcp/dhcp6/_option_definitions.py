@@ -15,6 +15,7 @@ class Kind(enum.Enum):
 
     ADDRESS = "an IPv6 address"
     ADDRESSES = "a list of IPv6 addresses"
+    FLAG = "true or false"  # the option has no value; true is kept as one byte, since an empty one means false
     U8 = "a number from 0 to 255"
     U32 = "a number from 0 to 4294967295"
     MAX_RT = "a number from 60 to 86400"  # clients ignore other values (RFC 8415 21.24, 21.25)
@@ -108,6 +109,7 @@ _DEFINITIONS: tuple[tuple[int, Kind, int, str], ...] = (
     (136, _K.STRINGS, 8572, "sztp-redirect v6-sztp-redirect"),
     (143, _K.ADDRESSES, 6153, "andsf-servers ipv6-address-andsf"),
     (144, _K.BYTES, 9463, "encrypted-dns v6-dnr dnr"),
+    (148, _K.FLAG, 9686, "address-registration addr-reg-enable"),
 )
 
 OPTIONS: Mapping[int, OptionInfo] = {

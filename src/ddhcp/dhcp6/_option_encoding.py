@@ -57,6 +57,13 @@ def _encode_addresses(value: object) -> bytes:
     return b"".join(map(_encode_address, values.as_items(value, between=None)))
 
 
+def _encode_flag(value: object) -> bytes:
+    text = str(value).strip().lower()
+    if text not in ("true", "false"):
+        raise ValueError(f"{value!r} is neither")
+    return b"\1" if text == "true" else b""
+
+
 def _encode_max_rt(value: object) -> bytes:
     return values.as_number(value, 60, 86400).to_bytes(4, "big")
 
@@ -104,6 +111,7 @@ def _encode_vendor_class(value: object) -> bytes:
 _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.ADDRESS: _encode_address,
     Kind.ADDRESSES: _encode_addresses,
+    Kind.FLAG: _encode_flag,
     Kind.U8: values.unsigned(1),
     Kind.U32: values.unsigned(4),
     Kind.MAX_RT: _encode_max_rt,

@@ -19,7 +19,7 @@ REASONS: Final = frozenset(
     (
         "too-short", "too-long", "truncated-option", "bad-relay", "too-many-relays", "reply", "message-type",
         "no-client-id", "bad-client-id", "no-server-id", "bad-server-id", "unexpected-server-id", "repeated-id",
-        "bad-ia", "unexpected-ia", "too-many-ias", "too-many-leases",
+        "bad-ia", "unexpected-ia", "too-many-ias", "too-many-leases", "bad-registration",
     )
 )  # fmt: skip
 """All drop reasons of :func:`parse_request`. "reply" is a message that only servers send."""
@@ -34,8 +34,11 @@ def parse_request(data: bytes) -> Message:
         raise DecodeError("too-long")
     message = Message.decode(data)
     kind = message.kind
-    if kind not in c.REQUEST_TYPES:
-        raise DecodeError("reply" if kind in (c.ADVERTISE, c.REPLY, c.RECONFIGURE) else "message-type")
+    if kind == c.ADDR_REG_INFORM:
+        if message.ias or c.OPT_ORO in message.options or not message.registered.address:  # RFC 9686 4.2.1
+            raise DecodeError("bad-registration")
+    elif kind not in c.REQUEST_TYPES:
+        raise DecodeError("reply" if kind in c.SERVER_TYPES else "message-type")
     _check_identifiers(kind, message.options.get(c.OPT_CLIENT_ID), message.options.get(c.OPT_SERVER_ID))
     if kind == c.INFORMATION_REQUEST and (message.ias or c.OPT_IA_TA in message.options):
         raise DecodeError("unexpected-ia")
@@ -58,7 +61,7 @@ def _check_identifiers(kind: int, client_id: bytes | None, server_id: bytes | No
     if server_id is None:
         if kind in (c.REQUEST, c.RENEW, c.RELEASE, c.DECLINE):
             raise DecodeError("no-server-id")
-    elif kind in (c.SOLICIT, c.CONFIRM, c.REBIND):
+    elif kind in (c.SOLICIT, c.CONFIRM, c.REBIND, c.ADDR_REG_INFORM):
         raise DecodeError("unexpected-server-id")
     elif not MIN_DUID <= len(server_id) <= MAX_DUID:
         raise DecodeError("bad-server-id")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
@@ -13,11 +14,12 @@ from ..pool import FIRST_SLOT, Pool
 from ..records import StoredLease
 from ..state.blocks import BlockState
 from ..state.component import Component
-from ..state.lease import DECLINED
+from ..state.lease import DECLINED, HELD
 from ..views import SlotTotals
 from ..wiring import Components
 
 _LONGEST_HARDWARE_ADDRESS: Final = 8  # EUI-64; the digest of an IA fills all 16 bytes
+_MAX_SCANNED: Final = 512  # registrations for one page
 _IA_PD: Final = bytes((25,))
 
 
@@ -49,7 +51,8 @@ class SlotInspection(Component):
     def is_in_use(self) -> bool:
         """Whether this node has or had IPv6 subnets, or a peer has claimed slots."""
         pool, table = self._context.pool, self._table
-        if self.ipv4_pool is not pool:
+        dhcp6 = self._components.dhcp6
+        if self.ipv4_pool is not pool or (dhcp6 is not None and dhcp6.registrations.by_slot):
             return True
         has_other_blocks = len(table.known) + len(table.free) > pool.block_count
         return has_other_blocks and any(self.is_slot_block(index) for index in table.known)
@@ -90,6 +93,30 @@ class SlotInspection(Component):
         if leases.declined_count:
             into.declined += sum(lease.state is DECLINED for lease in bindings)
 
+    def registration(self, slot: Address) -> StoredLease | None:
+        """Return the registration of a self-made address (RFC 9686), unless a client has a lease there."""
+        dhcp6, lease = self._components.dhcp6, self._leases.at(slot)
+        is_leased = lease is not None and lease.state in HELD
+        return None if dhcp6 is None or is_leased else dhcp6.registrations.by_slot.get(slot)
+
+    def with_registrations(
+        self, page: tuple[list[StoredLease], int | None], first: int, limit: int,
+        wanted: Callable[[StoredLease], bool] | None,
+    ) -> tuple[list[StoredLease], int | None]:  # fmt: skip
+        """Add the registrations to a page of leases that begins at slot ``first``, and return where the next begins."""
+        dhcp6, (leases, following) = self._components.dhcp6, page
+        registered = [] if dhcp6 is None else dhcp6.registrations.from_slot(first, _MAX_SCANNED + 1)
+        if not registered:
+            return page
+        ends = [each.address for each in registered[_MAX_SCANNED:]] + ([] if following is None else [following])
+        rows = {each.address: each for each in leases}
+        for each in registered:
+            if self.registration(each.address) is not None and (wanted is None or wanted(each)):
+                rows[each.address] = each
+        slots = sorted([slot for slot in rows if not ends or slot < min(ends)])
+        ends += slots[limit : limit + 1]
+        return [rows[slot] for slot in slots[:limit]], min(ends) if ends else None
+
     def binding(self, lease: StoredLease) -> Binding6:
         """Return the binding in the record of a slot. Its address is 0 if neither record nor configuration has it."""
         found = read_binding(lease.identity, lease.relay_info)
@@ -121,7 +148,8 @@ class SlotInspection(Component):
         run = plan.run_at(slot) if plan is not None else None
         if run is not None:
             return Prefix(run.address_at(slot), run.length)
-        found = read_binding(lease.identity, lease.relay_info) if lease is not None else None
+        row = self.registration(slot) or (lease.stored() if lease is not None else None)
+        found = read_binding(row.identity, row.relay_info) if row is not None else None
         return around(found.address, found.length) if found is not None and found.address else None
 
     def find(self, wanted: Prefix) -> tuple[Address, Prefix] | None:

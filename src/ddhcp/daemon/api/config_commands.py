@@ -256,6 +256,8 @@ class ConfigCommands:
             raise RequestError(f"give at least one of {', '.join(edits.SUBNET_FIELDS)}")
         if not self.manager.has_key:
             raise RequestError(NEEDS_KEY, "conflict")
+        if str(network) in map(str, self.manager.runtime.node.config.policy.followed_prefixes()):
+            raise RequestError(f"{network} is its interface's present prefix; change the subnet ::/64", "conflict")
         ((key, value),) = edits.set_subnet({}, network, given).items()
         wanted = _subnet_fields(entries.parse(key, str(value)))
         for name, own in _subnet_fields(_subnet(self.manager.effective.local, network)).items():

@@ -64,6 +64,11 @@ EVENTS: tuple[LogEvent, ...] = (
         **_CLIENT6, link=LINK, reason="such as `in-use` or `outside-ranges`",
     ),
     _event("dhcp6-lease-released", _I, "A DHCPv6 lease was released, or replaced by another.", **_CLIENT6),
+    _event(
+        "dhcp6-address-registered", _I, "A host has registered an address that it made itself.", **_CLIENT6, link=LINK,
+        seconds="valid lifetime",
+    ),
+    _event("dhcp6-registration-ended", _I, "A registered address expired, or was given up.", **_CLIENT6),
     _event("dhcp6-lease-expired", _I, "A DHCPv6 lease expired.", **_CLIENT6),
     _event(
         "dhcp6-client-moved", _I, "As `client-moved`, for DHCPv6.", **_CLIENT6, to="node's address, or `here`",
@@ -347,6 +352,10 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event("client-link-up", _I, "A client interface is up and being served.", interface=INTERFACE),
     _event("client-link-down", _W, "A client interface is down or unusable.", interface=INTERFACE, because="cause"),
+    _event(
+        "dhcp6-prefixes-changed", _I, "A subnet `::/64` follows other prefixes from now on.", link=LINK,
+        now="the prefixes in use", before="those before",
+    ),
     _event("dhcp6-link-up", _I, "DHCPv6 is served on a client interface.", interface=INTERFACE),
     _event(
         "dhcp6-link-down", _W, "DHCPv6 cannot be served on a client interface.", interface=INTERFACE, because="cause"

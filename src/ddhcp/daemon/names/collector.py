@@ -17,10 +17,10 @@ from ...core import Node, NodeConfig
 from ...dhcp import host_label
 from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
+from ..runtime.files import read_text, replace_text
 from .directory import Directory, reserved_addresses
 from .domains import Domains
 from .exchange import NameExchange
-from .files import read_text, replace_text
 from .first_use import FirstUseTimes
 from .hosts_file import static_names
 from .leases import NamedLease

@@ -7,7 +7,7 @@ from collections.abc import Container, Mapping
 from ipaddress import ip_address
 from pathlib import Path
 
-from .files import replace_text
+from ..runtime.files import replace_text
 from .table import Name
 
 UNBOUND_TTL_S = 60

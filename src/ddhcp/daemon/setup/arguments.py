@@ -82,6 +82,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     init.add_argument(
         "--lease-time", metavar="TIME", type=_lease_time, help=f"lease time (default {DEFAULT_LEASE_TIME})"
     )
+    init.add_argument("--ipv6", action="store_true", help="serve DHCPv6 too, in the prefixes that the interface has")
     init.add_argument(
         "--domain", metavar="DOMAIN", type=argument_type(names.DOMAIN.kind),
         help=f"the clients' domain; answer DNS queries for their names on port {names.SUGGESTED_PORT}",

@@ -38,6 +38,7 @@ from .arguments import DASHBOARD_PORT, addresses, build_parser
 from .dialogue import Dialogue
 from .host import IPV6_ONLY_ADVICE, Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
 from .instance import Instance, provide_unit, write_file
+from .ipv6_offer import with_ipv6
 from .predecessor import Predecessor, find_predecessor
 
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
@@ -60,6 +61,7 @@ _FIRST_RUN_ONLY = (
     "dns",
     "lease_time",
     "domain",
+    "ipv6",
     "answer_dns",
 )
 
@@ -251,7 +253,10 @@ class _Setup:
             first_policy.LEASE_TIME: lease_time,
         }
         given = {key: value for key, value in values.items() if value}
-        return first_policy.compose(earlier.policy, link.network, ranges or (), given), bool(domain)
+        policy = first_policy.compose(earlier.policy, link.network, ranges or (), given)
+        if not any(key.startswith("subnet ") and ":" in key for key in earlier.policy):
+            policy = with_ipv6(policy, link.interface, self._dialogue, is_wanted=options.ipv6)
+        return policy, bool(domain)
 
     def _local_settings(self, link: Link, earlier: Predecessor, nearby: str | None) -> dict[str, object]:
         """Return the configuration file's values by key: defaults, then the earlier file's, then the flags."""

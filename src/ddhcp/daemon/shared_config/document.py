@@ -17,7 +17,7 @@ from ...settings.render import to_toml_table, to_toml_value
 from ...settings.toml_syntax import decode
 from ...settings.value_types import toml, toml_key
 from . import dual_stack
-from .entries import DENY, FIELDS, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
+from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, shared_fields, table_key, unused_key
 from .records import ORDER, Values
 
 _Convert = Callable[[Any], object]  # from a setting's value to TOML
@@ -49,8 +49,8 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     for key in ignored:
         del settings.given[key]
     for name, tables in settings.entries.items():
-        fields = {field for entry in tables for field in entry.values} - {dhcp.HOST_ADDRESS6.name}
-        ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
+        fields = {x for entry in tables for x in entry.values.keys() - shared_fields(name, entry.values).keys()}
+        ignored += sorted(f"{name}.{field}" for field in fields - {dhcp.HOST_ADDRESS6.name})
     if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:
         ignored.append(option_key(OPT_SERVER_ID))
     root = tomllib.loads(decode(text.encode()))
@@ -90,9 +90,8 @@ def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], Any, _Conv
         keys = []
         for entry in settings.all_of(table):
             keys.append(unused_key(table_key(table, entry), found))
-            found[keys[-1]] = {
-                k: v for k, v in raw(entry.place, entry.values, to_toml_table).items() if k in FIELDS[name]
-            }
+            written, shared = raw(entry.place, entry.values, to_toml_table), shared_fields(name, entry.values)
+            found[keys[-1]] = {field: value for field, value in written.items() if field in shared}
         if table is not dhcp.RESERVATION and keys != sorted(keys):
             found[ORDER + name] = keys
     parts = dual_stack.split({key: json.dumps(value) for key, value in found.items()})

@@ -54,12 +54,12 @@ FIELDS: Final = {
 }
 
 
-def shared_fields(kind: str, network: object) -> Mapping[str, Setting[object]]:
-    """Return the keys of a table that are shared. ``network``: its value of that key, parsed or as written.
+def shared_fields(kind: str, table: Mapping[str, object]) -> Mapping[str, Setting[object]]:
+    """Return the keys that are shared of a table, parsed or as written.
 
     A subnet ``::/64`` has only its ``interface`` to say where it is, and can name none but a client interface.
     """
-    is_follower = kind == dhcp.SUBNET.name and is_followed(network)
+    is_follower = kind == dhcp.SUBNET.name and is_followed(table.get(dhcp.SUBNET_NETWORK.name))
     return FIELDS[kind] | {dhcp.SUBNET_INTERFACE.name: dhcp.SUBNET_INTERFACE} if is_follower else FIELDS.get(kind, {})
 
 
@@ -119,7 +119,7 @@ def parse(key: str, value: str) -> Any:
         return MAC.read(key.removeprefix(DENY))
     if key.startswith(ORDER) and isinstance(raw, list):
         return {str(each): position for position, each in enumerate(raw)}
-    fields = shared_fields(kind, raw.get(dhcp.SUBNET_NETWORK.name)) if isinstance(raw, dict) else {}
+    fields = shared_fields(kind, raw) if isinstance(raw, dict) else {}
     if fields and raw.keys() <= fields.keys() and (is_part or set(TABLES[kind].required) <= raw.keys()):
         return read_fields(fields, raw, lambda setting, given, name: setting.kind.read(given))
     raise ValueError(_UNSUPPORTED)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import math
 from dataclasses import replace
 from typing import Final
@@ -43,6 +44,9 @@ class LinkPrefixes(Component):
         former = dict.fromkeys([*known.retired, *before, *(each for each in known.ends if each not in preferred)])
         retired = [each for each in former if each not in known.in_use][-MAX_RETIRED:]
         has_changed, known.retired = known.in_use != before or retired != known.retired, retired
+        if known.in_use != before and self._context.config.policy.follower(link.name) is not None:
+            texts = [",".join(map(str, each)) or "none" for each in (known.in_use, before)]
+            self._context.log(logging.INFO, "dhcp6-prefixes-changed", link=link.name, now=texts[0], before=texts[1])
         return has_changed
 
     def applied_to(self, policy: Policy) -> Policy:

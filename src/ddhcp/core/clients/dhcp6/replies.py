@@ -114,17 +114,22 @@ class Replies6(Component):
         """Answer an Information-request."""
         self._send(transaction, c.REPLY, [], self._options(transaction, self._policies.terms_of(transaction.client, 0)))
 
+    def registration(self, transaction: Transaction) -> None:
+        """Acknowledge an ADDR-REG-INFORM with its own IA Address option (RFC 9686 4.3)."""
+        self._send(transaction, c.ADDR_REG_REPLY, [], {c.OPT_IA_ADDRESS: transaction.request.options[c.OPT_IA_ADDRESS]})
+
     def status(self, transaction: Transaction, status: int, ias: list[Ia]) -> None:
         """Answer a Confirm, Release or Decline."""
         self._send(transaction, c.REPLY, ias, {}, status)
 
     def _options(self, transaction: Transaction, terms: Terms) -> dict[int, bytes]:
-        if not terms.options:
-            return {}
         requested = transaction.request.requested_options
         options = {x: terms.options[x] for x in (*requested, *terms.forced) if x in terms.options}
         if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
             options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
+        is_wanted = c.OPT_ADDR_REG_ENABLE in requested or c.OPT_ADDR_REG_ENABLE in terms.forced
+        if is_wanted and c.OPT_ADDR_REG_ENABLE not in terms.suppressed:
+            options[c.OPT_ADDR_REG_ENABLE] = b""
         is_http_boot = c.OPT_BOOT_URL in options and transaction.request.vendor_class.startswith(_HTTP_CLIENT)
         if is_http_boot and c.OPT_VENDOR_CLASS not in terms.suppressed:  # or UEFI firmware ignores the URL
             options[c.OPT_VENDOR_CLASS] = terms.options.get(c.OPT_VENDOR_CLASS, _HTTP_BOOT_CLASS)
@@ -138,7 +143,7 @@ class Replies6(Component):
         inherited = b"" if self._peers.partners else self._context.config.server_duid  # Advertises must differ
         payload = build_reply(request, kind, request.server_id or inherited or self.server_id, ias, options, status)
         self._context.count("dhcp6.send_pkg")
-        self._context.count("dhcp6.send_reply" if kind == c.REPLY else "dhcp6.send_advertise")
+        self._context.count("dhcp6.send_advertise" if kind == c.ADVERTISE else "dhcp6.send_reply")
         binding = granted[0].slot if granted is not None and len(granted) == 1 else None
         self._context.effects.append(
             SendDhcp6(event.link, payload, event.source, reply_port(request, event.port), bool(granted), binding)

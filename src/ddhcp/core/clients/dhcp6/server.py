@@ -33,6 +33,7 @@ from .former_prefixes import FormerPrefixes
 from .link_prefixes import LinkPrefixes
 from .links import Links6
 from .other_servers import OtherServers
+from .registrations import Registrations
 from .replies import Replies6
 from .sender import Sender
 from .transaction import Transaction
@@ -58,7 +59,10 @@ class Server6(Component):
         self._transactions = associations.transactions
         self.former_prefixes = former_prefixes
         self._other_servers = OtherServers(state)
-        self._schedule = Schedule(lambda: True, self._transactions, associations.forwarded_grants, former_prefixes)
+        self.registrations = Registrations(state)
+        self._schedule = Schedule(
+            lambda: True, self._transactions, associations.forwarded_grants, former_prefixes, self.registrations
+        )
         self.refresh()
 
     def refresh(self) -> None:
@@ -138,7 +142,10 @@ class Server6(Component):
 
     def _gets_options_alone(self, request: Message, event: Dhcp6Received) -> bool:
         """Return whether a message from a link without a subnet is answered."""
-        if request.kind != c.INFORMATION_REQUEST or not self._context.config.policy.serves_options6:
+        if (
+            request.kind not in (c.INFORMATION_REQUEST, c.ADDR_REG_INFORM)
+            or not self._context.config.policy.serves_options6
+        ):
             return False
         address = request.link_address
         return not address or self.links.is_listed(address) or self.links.is_listed(event.source)
@@ -195,6 +202,8 @@ class Server6(Component):
             self._ignore(transaction, "inform-rate", now)
         elif request.kind == c.CONFIRM:
             self._on_confirm(transaction, now)
+        elif request.kind == c.ADDR_REG_INFORM:
+            self._on_registration(transaction, now)
         elif request.kind == c.INFORMATION_REQUEST:
             if not request.relays:
                 self._decisions.arrivals6.on_link(transaction.event.link).informed_at = now
@@ -266,6 +275,14 @@ class Server6(Component):
             return
         is_on_link = self.associations.are_on_link(transaction, addresses)
         self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
+
+    def _on_registration(self, transaction: Transaction, now: float) -> None:
+        is_off = c.OPT_ADDR_REG_ENABLE in self._policies.terms_of(transaction.client, 0).suppressed
+        if reason := "registration-off" if is_off else self.registrations.refusal(transaction):
+            self._ignore(transaction, reason, now)
+        else:
+            self.registrations.register(transaction, now)
+            self._replies.registration(transaction)
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
         kind = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
+from ....console.durations import duration
 from ....core import Node
 from ....core.authority.states import NORMAL, NOT_STORED
 from ....core.ipv6.binding import Binding6
@@ -70,6 +71,10 @@ class Explainer:
         holder = self._slots.binding(lease) if lease is not None else None
         if holder is None or holder.text != str(leased):  # two addresses may share a slot
             lease = holder = None
+        if lease is not None and holder is not None and lease is self._slots.registration(slot):
+            left = duration(max(0.0, lease.expires_at - now))
+            because.append(f"DUID {holder.duid.hex(':')} has made this address itself, and registered it for {left}.")
+            return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
         because += self._management(slot, now, is_bound=lease is not None)

@@ -1,0 +1,162 @@
+"""Keep the addresses that hosts have made themselves and registered (RFC 9686).
+
+A registration grants nothing, so it needs neither a block nor a replica: every server of the link hears it.
+"""
+
+from __future__ import annotations
+
+import logging
+from bisect import bisect_left
+from collections import OrderedDict
+from collections.abc import Iterable
+from typing import Final
+
+from ....dhcp6 import constants as c
+from ....primitives.identifiers import Address
+from ...ipv6.binding import ia_chaddr, ia_identity, leased_field, read_binding
+from ...ipv6.holder import around
+from ...ipv6.prefix import ANY_LINK, BITS
+from ...ipv6.slots import slot_of
+from ...records import StoredLease
+from ...state.client_log import client_fields6
+from ...state.component import Component, State
+from ...state.lease import HELD
+from ...state.timers import Timers
+from .transaction import Transaction
+
+MAX_REGISTERED: Final = 16384  # beyond that, and beyond the limit of one machine, the least recently refreshed ends
+LONGEST_S: Final = 30 * 86400  # the default valid lifetime of a prefix (RFC 4861 6.2.1)
+STATIC_S: Final = 86400  # in place of an infinite lifetime; hosts refresh such an address every four hours
+
+
+class Registrations(Component):
+    """The registered addresses, each in the form of a lease."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.by_slot: OrderedDict[Address, StoredLease] = OrderedDict()  # the least recently refreshed first
+        self._of_device: dict[bytes, dict[Address, None]] = {}  # likewise
+        self._devices: dict[Address, bytes] = {}
+        self._ends: Timers[Address] = Timers()
+        self._in_order: list[Address] | None = None
+        self._changes: list[StoredLease] = []
+
+    def refusal(self, transaction: Transaction) -> str:
+        """Return why the address in a message is not registered, or "" (RFC 9686 4.2.1)."""
+        address = transaction.request.registered.address
+        lease = self._leases.at(slot_of(address, BITS))
+        if address != transaction.sender.address:
+            return "not-its-address"
+        if not self._is_on_link(transaction, address) and not self._is_delegated(transaction, address):
+            return "wrong-network"
+        return "leased" if lease is not None and lease.state in HELD else ""
+
+    def _is_on_link(self, transaction: Transaction, address: int) -> bool:
+        client, subnets = transaction.client, self._context.config.policy.subnets6
+        if client.subnets or transaction.request.link_address:
+            return any(address in subnets[number].network for number in client.subnets)
+        return any(address in around(own, ANY_LINK.length) for own, _ in client.link.addresses)
+
+    def _is_delegated(self, transaction: Transaction, address: int) -> bool:
+        client, slots = transaction.client, self._leases.plan.slots
+        lengths = {slots.pools[pool].length for pool in client.pools[c.OPT_IA_PD]} if slots is not None else set()
+        held = [slot_of(around(address, length).first, length) for length in lengths]
+        for slot in (*held, *client.reserved.values()):
+            lease = self._leases.at(slot)
+            if lease is not None and lease.state in HELD:
+                binding = read_binding(lease.identity, lease.relay_info)
+                if binding.duid == transaction.duid and address in around(binding.address, binding.length):
+                    return True
+        return False
+
+    def register(self, transaction: Transaction, now: float) -> None:
+        """Record, refresh or end the registration in a message."""
+        wanted, fqdn = transaction.request.registered, transaction.request.fqdn
+        slot, identity = slot_of(wanted.address, BITS), ia_identity(c.OPT_IA_ADDRESS, 0, transaction.duid)
+        before = self.by_slot.get(slot)
+        is_its_own = before is not None and before.identity == identity
+        if not wanted.valid_s:
+            if is_its_own:
+                self.end(slot, now)
+            return
+        if not is_its_own:
+            self.end(slot, now)
+        valid_s = STATIC_S if wanted.valid_s == c.INFINITY else min(wanted.valid_s, LONGEST_S)
+        row = StoredLease(slot, identity, ia_chaddr(identity), "leased", now + valid_s, granted_s=valid_s)
+        row.relay_info = leased_field(wanted.address, BITS) + transaction.location
+        if fqdn is not None and fqdn.labels:
+            row.hostname, row.fqdn_flags = fqdn.labels[0], fqdn.effective_flags
+        elif before is not None and is_its_own:
+            row.hostname, row.fqdn_flags = before.hostname, before.fqdn_flags
+        self._add(row, transaction.sender.device, now)
+        link = transaction.event.link
+        self._context.log(logging.INFO, "dhcp6-address-registered", **self._note(row), seconds=valid_s, link=link)
+
+    def restore(self, rows: Iterable[StoredLease], now: float) -> None:
+        """Take over the registrations of an earlier run."""
+        for row in rows:
+            self._add(row, read_binding(row.identity, row.relay_info).mac or row.identity, now)
+
+    def _add(self, row: StoredLease, device: bytes, now: float) -> None:
+        self._remove(row.address)
+        slots = self._of_device.setdefault(device, {})
+        self.by_slot[row.address], self._devices[row.address], slots[row.address] = row, device, None
+        self._ends.set(row.address, row.expires_at)
+        self._in_order = None
+        if 0 < self._context.config.policy.limits.identities_per_mac < len(slots):
+            self.end(next(iter(slots)), now)
+        elif len(self.by_slot) > MAX_REGISTERED:
+            self.end(next(iter(self.by_slot)), now)
+
+    def _remove(self, slot: Address) -> StoredLease | None:
+        if slot not in self.by_slot:
+            return None
+        device = self._devices.pop(slot)
+        del self._of_device[device][slot]
+        if not self._of_device[device]:
+            del self._of_device[device]
+        self._ends.cancel(slot)
+        self._in_order = None
+        return self.by_slot.pop(slot)
+
+    def end(self, slot: Address, now: float) -> bool:
+        """End a registration. Returns False if there is none."""
+        row = self._remove(slot)
+        if row is not None:
+            ended = StoredLease(slot, row.identity, row.chaddr, "expired", min(now, row.expires_at))
+            ended.relay_info = row.relay_info
+            self._context.log(logging.INFO, "dhcp6-registration-ended", **self._note(ended))
+        return row is not None
+
+    def _note(self, row: StoredLease) -> dict[str, object]:
+        """Note a change, and return its log fields."""
+        if len(self._changes) < 2 * MAX_REGISTERED:  # for a driver that never takes them
+            self._changes.append(row)
+        binding = read_binding(row.identity, row.relay_info)
+        return client_fields6(binding.text, binding.duid, 0, binding.mac)
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether :meth:`take_changes` has anything to return."""
+        return bool(self._changes)
+
+    def take_changes(self) -> list[StoredLease]:
+        """Return the registrations that began, were refreshed or ended since the last call, in that order."""
+        changes, self._changes = self._changes, []
+        return changes
+
+    def from_slot(self, first: int, limit: int) -> list[StoredLease]:
+        """Return up to ``limit`` registrations in the order of their slots."""
+        if self._in_order is None:
+            self._in_order = sorted(self.by_slot)
+        at = bisect_left(self._in_order, first)
+        return [self.by_slot[slot] for slot in self._in_order[at : at + limit]]
+
+    def deadline(self) -> float:
+        """Return when the next registration expires, infinity if none does."""
+        return self._ends.next_at()
+
+    def run(self, now: float) -> None:
+        """End the registrations that have expired."""
+        while (slot := self._ends.pop(now)) is not None:
+            self.end(slot, now)

@@ -1,0 +1,40 @@
+"""The offer of ``ddhcp init`` to serve DHCPv6 too."""
+
+from __future__ import annotations
+
+from ipaddress import IPv6Network
+
+from ...core.ipv6.prefix import ANY_LINK
+from ...settings.addresses6 import FOLLOWED
+from ..links.interfaces import Interface
+from .dialogue import Dialogue
+
+_SUBNET = f'\n[[subnet]]\nnetwork = "{FOLLOWED}"\n'  # without an interface, which a further server may name otherwise
+_ROUTER = (
+    "For DHCPv6, the router must advertise the prefix as on-link and set the M flag (managed; radvd: AdvManagedFlag "
+    "on), and its own DHCPv6 server must lease no addresses. Leave autonomous addresses (SLAAC) on: Android takes no "
+    "others, and this server learns a new prefix from its own address."
+)
+
+
+def with_ipv6(policy: str, interface: Interface, dialogue: Dialogue, *, is_wanted: bool) -> str:
+    """Return the policy with a subnet that follows the link's prefixes, if the operator wants one."""
+    networks = {IPv6Network(each, strict=False) for each in interface.ipv6 if each[1] == ANY_LINK.length}
+    prefixes = ", ".join(map(str, sorted(networks)))
+    if prefixes and not is_wanted:
+        question = f"Lease IPv6 addresses of {prefixes} too? (yes or no)"
+        is_wanted = dialogue.ask(question, "no", _is_yes)
+        if not dialogue.is_interactive:
+            dialogue.say(f"{interface.name} also has {prefixes}. For DHCPv6, add a [[subnet]] with {FOLLOWED}.")
+    if not is_wanted:
+        return policy
+    if not prefixes:
+        dialogue.warn(f"{interface.name} has no IPv6 prefix yet, so DHCPv6 clients get no address until it has one.")
+    dialogue.say(_ROUTER)
+    return policy + _SUBNET
+
+
+def _is_yes(answer: str) -> bool:
+    if answer.lower() not in ("y", "yes", "n", "no", ""):
+        raise ValueError("Answer yes or no.")
+    return answer.lower().startswith("y")
