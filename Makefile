@@ -84,6 +84,17 @@ build/compose.stamp: requirements-compose.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/compose -r $<
 	@touch $@
 
+# Kea 3.0 with its shell, clients of its API, Ansible, and the API server of Kubernetes.
+build/automation.stamp: requirements-automation.lock tools/debian-root $(VENV)/dev.stamp
+	@echo "Unpacking the automation tools"
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-compile --upgrade \
+		--target build/automation -r $<
+	@tools/debian-root forky $$(dpkg --print-architecture) build/roots/kea3 kea-dhcp4-server kea-ctrl-agent
+	@command -v micromamba >/dev/null || { echo "kube-apiserver comes from conda-forge; install micromamba" >&2; exit 1; }
+	@micromamba create --quiet --yes --no-deps --root-prefix $(CURDIR)/build/conda --name kubernetes -c conda-forge \
+		kubernetes-server=1.34
+	@touch $@
+
 build/image.stamp: build/compose.stamp tools/container-image $(wildcard packaging/container/*) $(SOURCES)
 	@tools/unpack image
 	@echo "Building the container image"
@@ -111,7 +122,7 @@ test-all: test test-slow test-compiled ## run all tests: also packages, browser,
 test-slow: test-network test-packages ## run only the tests marked slow (as root)
 
 # These need no build, so .ci/run compiles while they wait for their timers.
-test-network: venv-dev
+test-network: venv-dev build/automation.stamp
 	@tools/unpack test slow
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" tests/netns --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
 
@@ -222,6 +233,8 @@ lock: venv-dev ## bring the lock files up to date with pyproject.toml
 		--no-emit-index-url --no-header --no-annotate --extra fuzz pyproject.toml -o requirements-fuzz.lock
 	@echo podman-compose | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 		--no-emit-index-url --no-header --no-annotate - -o requirements-compose.lock
+	@printf 'ansible-core\nkea-exporter\nnetbox-kea-ng\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
+		--generate-hashes --no-emit-index-url --no-header --no-annotate - -o requirements-automation.lock
 
 clean: ## remove everything that was built
 	rm -rf $(VENV) build dist site src/*.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
