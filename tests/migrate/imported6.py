@@ -15,6 +15,7 @@ from ddhcp.core.membership.failure_detection import BEACON
 from ddhcp.dhcp6 import Message, Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.dhcp6.options import format_option, option_name
+from ddhcp.migrate.ipv6.following import with_leased_prefixes
 from ddhcp.migrate.ipv6.leases import report
 from ddhcp.migrate.lease_import import import_leases
 from ddhcp.store.database import SqliteStore
@@ -49,9 +50,10 @@ class Imported6(Imported):
         own = [IPv6Interface(each.split()[1]) for each in addresses if each.startswith("eth0 ") and ":" in each]
         self._own = tuple((int(each.ip), each.network.prefixlen) for each in own if not each.is_link_local)
         if leases := self.model.dhcp6.leases:
-            report(self.model, self.config, NOW)
+            config = with_leased_prefixes(self.config, leases.values())
+            report(self.model, config, NOW)
             self.notes = [note.text for note in self.model.notes]
-            _, self.counts = import_leases(self.model.leases.values(), leases.values(), self.config, directory / "db")
+            _, self.counts = import_leases(self.model.leases.values(), leases.values(), config, directory / "db")
             store = SqliteStore(directory / "db", self.config.pool)
             self._stored, self._now = store.load().start_event(), boot_time()
             store.close()

@@ -15,11 +15,13 @@ from pathlib import Path
 import pytest
 from imported import Probe
 from old_servers import Lab
+from wire6 import connected
 
 from ddhcp.dhcp import Message, parse_udp_frame
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed import kernel
 from ddhcp.testbed.waiting import wait_until
+from support.dhcp6 import NA, Client6
 from support.server_lab import CLIENT_MAC, PATIENCE_S
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -69,6 +71,7 @@ class Report:
         self._directory, old, new = directory, directory / "old.conf", directory / "new.toml"
         old.write_text(text)
         command = [*INSIDE, sys.executable, "-m", "ddhcp.migrate.main", "--json", "-i", "eth1", "-o", str(new)]
+        command += ["--store", str(directory / "store")]
         result = json.loads(subprocess.check_output([*command, *arguments, str(old)]))
         self.notes = [note["text"] for note in result["notes"]]
         self.radvd, lines = "", text.splitlines()
@@ -89,10 +92,10 @@ class Report:
     def dnsmasq(self) -> contextlib.AbstractContextManager[None]:
         return dnsmasq(self._directory, "new", self._dnsmasq)
 
-    def ddhcp(self) -> contextlib.AbstractContextManager[None]:
-        files = ["-F", str(self._directory / "new.toml"), "-C", str(self._directory / "ctl"), "--store", "memory"]
+    def ddhcp(self, ready: str = "blocks-claimed") -> contextlib.AbstractContextManager[None]:
+        files = ["-F", str(self._directory / "new.toml"), "-C", str(self._directory / "ctl")]
         command = [sys.executable, "-m", "ddhcp.daemon.main", "-L", "-t", "2", *files]
-        return started(self._directory / "ddhcp.log", "blocks-claimed", *command)
+        return started(self._directory / "ddhcp.log", ready, *command)
 
 
 def lease(lab: Lab, mac: str, name: bytes) -> str:
@@ -166,6 +169,21 @@ def test_a_network_that_is_left_out_stays_with_dnsmasq(lab: Lab, tmp_path: Path)
         offers = lab.offers([Probe(MAC, relay="10.1.0.9"), Probe(MAC, interface="eth1")], [True, True])
     assert [offer.yiaddr >> 16 for offer in offers] == [0x0A01, 0x0A02]
     assert "10.1.0." not in (tmp_path / "new.log").read_text()
+
+
+def test_a_dhcpv6_client_renews_its_address_in_a_constructed_range(lab: Lab, tmp_path: Path) -> None:
+    text, leases = "port=0\ndhcp-range=::100,::101,constructor:eth0\n", tmp_path / "old.conf.leases"
+    with connected() as wire:
+        client, newcomer = (Client6(wire, number, kinds=(NA,)) for number in (1, 2))
+        with dnsmasq(tmp_path, "old", text):
+            (held,) = client.boot()
+            wait_until(lambda: held in leases.read_text(), PATIENCE_S, "the lease")
+            report = Report(tmp_path, text, str(leases))
+        assert not report.notes
+        with report.ddhcp("dhcp6-link-up"):
+            newcomer.ias = client.ias
+            assert held not in newcomer.rebind()
+            assert client.renew() == [held]
 
 
 def advertisement(router: contextlib.AbstractContextManager[None]) -> dict[object, object]:

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
-import socket
 import subprocess
 from collections.abc import Iterator
 from ipaddress import IPv6Address
 from pathlib import Path
-from random import Random
 
 import pytest
 from imported6 import LAN, LAN6, REQUESTED, Imported6, described, relayed, strings
+from wire6 import Wire6, connected
 
-from ddhcp.dhcp6 import Ia, Message
+from ddhcp.dhcp6 import Ia
 from ddhcp.dhcp6 import constants as c
 from ddhcp.testbed.waiting import wait_until
 from support.dhcp6 import NA, PD, Client6
@@ -78,20 +76,6 @@ def kea(directory: Path) -> str:
     return json.dumps({"Dhcp6": server | data(dns_servers="2001:db8::53", domain_search="a.example, b.example")})
 
 
-class OldServer:
-    """Carries the messages of clients to the server in the lab."""
-
-    def __init__(self, sockets: dict[int, socket.socket]) -> None:
-        self.rng, self._sockets = Random(0), sockets
-
-    def send6(self, request: Message, at: None, *, source: str, sender_mac: bytes) -> list[Message]:
-        link = self._sockets[c.SERVER_PORT if request.relays else c.CLIENT_PORT]
-        link.sendto(request.encode(), ("ff02::1:2", c.SERVER_PORT, 0, socket.if_nametoindex("probe0")))
-        while (answer := Message.decode(link.recv(2048))).xid != request.xid:
-            pass
-        return [answer]
-
-
 @pytest.fixture(scope="module")
 def lab(isolated: None) -> Iterator[ServerLab]:
     made = ServerLab(LAN)
@@ -104,19 +88,7 @@ def lab(isolated: None) -> Iterator[ServerLab]:
     made.close()
 
 
-@contextlib.contextmanager
-def connected() -> Iterator[OldServer]:
-    with contextlib.ExitStack() as stack:
-        ports = (c.CLIENT_PORT, c.SERVER_PORT)
-        sockets = {port: stack.enter_context(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)) for port in ports}
-        for port, each in sockets.items():
-            each.settimeout(PATIENCE_S)
-            each.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
-            each.bind(("::", port))
-        yield OldServer(sockets)
-
-
-def clients(server: OldServer, kinds: tuple[int, ...]) -> list[Client6]:
+def clients(server: Wire6, kinds: tuple[int, ...]) -> list[Client6]:
     sent = [{}, {61: b"\0\7"}, {61: b"\0\7", 15: strings(b"iPXE")}]
     settings: list[dict] = [{"options": {c.OPT_ORO: REQUESTED} | each, "kinds": kinds} for each in sent]
     settings += [each | {"relays": relayed("2001:db8:2::1"), "kinds": (NA,)} for each in settings]

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from imported6 import LAN, LAN6, TOMORROW, Imported6, strings
 
-from support.dhcp6 import NA, ia
+from support.dhcp6 import NA, address, ia
 
 DUID, MAC = "00:03:00:01:02:00:5e:00:00:01", "02:00:5e:00:00:01"
 RANGE4, RANGE = "dhcp-range=10.1.0.50,10.1.0.99\n", "dhcp-range=2001:db8:1::100,2001:db8:1::1ff\n"
@@ -28,7 +28,7 @@ def radvd(result: Imported6) -> str:
     [
         ("2001:db8:1::7,2001:db8:1::7", 86400, ""),
         ("tag:eth0,set:lan,2001:db8:1::7, 2001:db8:1::7, 64, 12h", 43200, ""),
-        ("::7,::7,constructor:eth0,slaac,600", 600, "ManagedFlag on; AdvOtherConfigFlag on; prefix 2001:db8:1::/64 {"),
+        ("::7,::7,constructor:eth0,slaac,600", 600, "ManagedFlag on; AdvOtherConfigFlag on; prefix ::/64 {"),
         ("::7,::7,constructor:eth*,off-link,1m\nenable-ra", 120, "AdvOnLink off; AdvValidLifetime 1800;"),
         ("2001:db8:1::,ra-stateless", 0, "AdvSendAdvert on; AdvOtherConfigFlag on; prefix 2001:db8:1::/64 { };"),
         ("2001:db8:1::,static", 0, ""),
@@ -55,10 +55,10 @@ def test_a_range_for_advertisements_alone_stays_with_dnsmasq(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("line", "note"),
     [
-        ("dhcp-range=::1,::9,constructor:eth7", "no known IPv6 prefix; pass --address"),
-        ("dhcp-range=::2,::9,constructor:eth0", "the prefix is now fixed"),
+        ("dhcp-range=::1,::9,constructor:wlan*", "no known IPv6 prefix; pass --address"),
+        ("dhcp-range=::2,::9,constructor:eth0,slaac", "the prefix is now fixed"),
         ("dhcp-range=::2,::9,constructor:eth0,ra-names", "no names for SLAAC addresses"),
-        ("dhcp-range=fd00:1::2,fd00:1::9", "only one of the prefixes on its link"),
+        ("dhcp-range=2001:db8:3::2,2001:db8:3::9", "only one global"),
         ("dhcp-range=2001:db8:2::2,2001:db8:2::9", "its IPv6 address is unknown"),
         ("dhcp-range=2001:db8:2::,48", "prefix length of at least 64"),
         (f"dhcp-host={MAC},[2001:db8:1::10/126]", "only the first address"),
@@ -69,7 +69,7 @@ def test_a_range_for_advertisements_alone_stays_with_dnsmasq(tmp_path: Path) -> 
     ],
 )
 def test_differences_are_reported(tmp_path: Path, line: str, note: str) -> None:
-    assert dnsmasq(tmp_path, RANGE + line, "eth0 fd00:1::1/64").noted(note)
+    assert dnsmasq(tmp_path, RANGE + line, "eth0 2001:db8:3::1/64").noted(note)
 
 
 @pytest.mark.parametrize(
@@ -151,3 +151,19 @@ def test_openwrt_keeps_ipv6_with_odhcpd(tmp_path: Path, options: str) -> None:
     result = Imported6(tmp_path, {"dhcp": text}, "br-lan 10.1.0.1/24", "br-lan 2001:db8:1::1/64")
     assert result.notes == result.noted("odhcpd keeps serving") != []
     assert not result.config.policy.subnets6
+
+
+@pytest.mark.parametrize("today", [["eth0 2001:db8:9::1/64", "eth0 fd00:9::1/64"], []])
+def test_a_constructed_range_follows_a_new_prefix(tmp_path: Path, today: list[str]) -> None:
+    ranges = "".join(f"dhcp-range=::7,::7,constructor:eth{n}\n" for n in (0, 1))
+    result = Imported6(tmp_path, {"old.conf": f"{ranges}dhcp-host={MAC},[::5],nas,1h"}, *today)
+    assert result.notes == result.noted("DUID changes")
+    result._own = ((address("2001:db8:2::53"), 64),)
+    for client, held in ((result.gets(), "2001:db8:2::7"), (result.gets(mac=MAC), "2001:db8:2::5")):
+        assert (client["held"], client["dns-servers"]) == ([held], "2001:db8:2::53")
+
+
+def test_a_class_for_one_of_two_followed_links_is_reported(tmp_path: Path) -> None:
+    ranges = "".join(f"dhcp-range=set:n{n},::7,::7,constructor:eth{n}\n" for n in (0, 1))
+    text = f"{ranges}dhcp-userclass=set:a,a\ndhcp-option=tag:a,tag:n1,option6:bootfile-url,x"
+    assert Imported6(tmp_path, {"old.conf": text}).noted("now applies on every interface")

@@ -35,14 +35,14 @@ def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_configuration_first_and_leases_later(files: None, capsys: pytest.CaptureFixture[str], address: str) -> None:
     assert command.main(["dnsmasq.conf", "--address", address, "--store", "db"]) == 0
     assert "ddhcp.toml: 2 subnets" in capsys.readouterr().out
-    assert tomllib.loads(Path("ddhcp.toml").read_text())["subnet"][1]["ranges"] == ["2001:db8:1::100-2001:db8:1::1ff"]
+    assert tomllib.loads(Path("ddhcp.toml").read_text())["subnet"][1]["ranges"] == ["::100-::1ff"]
     assert command.main(["dnsmasq.leases"]) == 0
     out = capsys.readouterr().out
     assert "1 active DHCPv6 lease\n  1 lease skipped" in out
     assert "dnsmasq.leases:3: 2001:db8:1::999" in out
     assert command.main(["dnsmasq.leases", "--json"]) == 0
     result = json.loads(capsys.readouterr().out)
-    assert (result["subnets"], result["subnets6"]) == (["10.1.0.0/24"], ["2001:db8:1::/64"])
+    assert (result["subnets"], result["subnets6"]) == (["10.1.0.0/24"], ["::/64"])
     assert (result["leases"]["running"], result["leases6"]["running"], result["leases6"]["elsewhere"]) == (0, 1, 1)
 
 
@@ -55,6 +55,7 @@ def test_dhcpv6_can_stay_with_dnsmasq(files: None, capsys: pytest.CaptureFixture
 
 
 def test_leases_without_their_subnet_are_reported(files: None, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION.replace("eth0", "wlan*"))
     assert command.main(["dnsmasq.conf", "dnsmasq.leases", "--store", "db", "--json"]) == 0
     notes = " ".join(each["text"] for each in json.loads(capsys.readouterr().out)["notes"])
     assert "no known IPv6 prefix" in notes

@@ -109,7 +109,6 @@ def test_hosts(tmp_path: Path, identifier: str, client: dict) -> None:
         ('if option dhcp6.subscriber-id = "a" { preferred-lifetime 9; }', "cannot evaluate this part of a DHCPv6"),
         ('host a { host-identifier v6relopt 1 dhcp6.subscriber-id "a"; }', "cannot identify"),
         ("host a { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8:9::5; }", "in no served subnet"),
-        ("} subnet6 2001:db8:9::/64 { host a { hardware ethernet 2:0:0:0:0:1; }", "option 79"),
         ("} subnet6 fe80::/10 {", "not a prefix for unicast addresses"),
     ],
 )  # fmt: skip

@@ -145,7 +145,6 @@ def test_a_relay_outside_the_subnet_selects_it(tmp_path: Path) -> None:
         ({"pd-pools": [PREFIXES | {"delegated-len": 64}]}, "first 1,048,576 prefixes"),
         ({"pd-pools": [PREFIXES, PREFIXES]}, "it overlaps the pool"),
         ({"pd-pools": [PREFIXES | {"delegated-len": 32}]}, "the prefix pool is left out"),
-        ({"interface-id": "vlan10"}, "selects the subnet by the relay's link-address"),
         ({"pools": [{"pool": "2001:db8:1::/64"}], "allocator": "random"}, "most clients get a new address"),
         ({"pools": [{"pool": "2001:db8:9::/112"}]}, "not inside its subnet"),
         ({"valid-lifetime": 600, "max-valid-lifetime": 900}, "ignores the lifetimes that a DHCPv6 client asks for"),
@@ -190,3 +189,12 @@ def test_the_last_row_decides_and_lost_leases_are_reported(tmp_path: Path) -> No
     stranger = result.client()
     stranger.ias = [ia(PD, "2001:db8:1000:700::/56")]
     assert not any(IPv6Network(x).overlaps(IPv6Network("2001:db8:1000::/48")) for x in stranger.rebind())
+
+
+def test_a_relayed_host_is_found_by_interface_id_and_the_mac_address_in_its_duid(tmp_path: Path) -> None:
+    host = {"hw-address": "02:00:5e:00:00:01", "ip-addresses": ["2001:db8:2::5"]}
+    subnet = {"subnet": "2001:db8:2::/64", "interface-id": "vlan10", "reservations": [host]}
+    text = json.dumps({"Dhcp6": {"interfaces-config": {"interfaces": ["eth0"]}, "subnet6": [subnet]}})
+    result = Imported6(tmp_path, {"old.conf": text}, LAN6)
+    relays = relayed("2001:db8:77::1", {18: b"vlan10"})
+    assert result.gets(duid="00:03:00:01:02:00:5e:00:00:01", relays=relays)["held"] == ["2001:db8:2::5"]

@@ -1,4 +1,4 @@
-"""OpenWrt's DHCPv6 service moves to ddhcp where its prefix is fixed."""
+"""OpenWrt's DHCPv6 service moves to ddhcp where its prefix is fixed, or is a /64."""
 
 from __future__ import annotations
 
@@ -85,13 +85,14 @@ def test_a_client_renews_its_lease_with_the_duid_of_odhcpd(tmp_path: Path) -> No
     ("network", "networks"),
     [
         (NETWORK + PROVIDER, []),
+        (NETWORK.replace("ip6assign 60", "ip6assign 64") + PROVIDER, ["::/64"]),
         (NETWORK + "list ip6class local\n" + PROVIDER, ["fd00:1:0:10::/64"]),
         (NETWORK.replace("ip6assign 60", "ip6addr 2001:db8::1/64") + PROVIDER, ["2001:db8::/64"]),
         (NETWORK + "config interface wan\nlist ip6prefix 2001:db8::/56", ["2001:db8:0:10::/64", "fd00:1:0:10::/64"]),
         (NETWORK.replace("option ip6hint 10", "config interface guest\noption ip6assign 64"), []),
     ],
 )
-def test_only_fixed_prefixes_move(tmp_path: Path, network: str, networks: list[str]) -> None:
+def test_which_prefixes_move(tmp_path: Path, network: str, networks: list[str]) -> None:
     result = Imported6(tmp_path, {"dhcp": DHCP, "network": network}, LAN)
-    assert [str(each.network) for each in result.config.policy.subnets6] == networks
+    assert [each["network"] for each in result.document["subnet"][1:]] == networks
     assert bool(result.noted("odhcpd keeps serving DHCPv6")) == (not networks) == (len(commands(result)) == 1)

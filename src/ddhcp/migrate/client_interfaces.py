@@ -127,10 +127,6 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
     def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet6], wanted: str) -> None:
         super().__init__(model, host_network, subnets, wanted, given=model.dhcp6, here=host_network.interfaces6)
 
-    def is_attached(self, subnet: Subnet6) -> bool:
-        """Return whether a subnet is known to be on a client interface."""
-        return self._interface_of(subnet) in self.interfaces
-
     def subnet_settings(self, subnet: Subnet6, part: IPv6Network) -> Table:
         """Return the ``relays`` and ``interface`` settings of a part of an imported subnet.
 
@@ -139,6 +135,8 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
         members, name = self._members[subnet.link], self._interface_of(subnet)
         relays = [*(relay for each in members for relay in each.relays), *(each.network for each in members)]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))} if relays != [part] else {}
+        if subnet.interface_ids:
+            table["interface-id"] = subnet.interface_ids
         if name in self.interfaces and name != self._host_network.interface_in(part):
             table["interface"] = name
         return table

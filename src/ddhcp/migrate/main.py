@@ -23,6 +23,7 @@ from ..daemon.core_config import node_config, pool_network
 from ..settings import Settings, load, parse, schema
 from ..settings.families import networks4, networks6
 from .host_network import local_host_network
+from .ipv6.following import with_leased_prefixes
 from .ipv6.leases import report as report_leases6
 from .lease_import import LeaseCounts, import_leases
 from .model import ImportFailed, ImportModel
@@ -145,7 +146,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
         else:
             what = "only leases" if found else "neither a configuration nor leases"
             raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
-        config, result = _config(settings), None
+        config, result = with_leased_prefixes(_config(settings), model.dhcp6.leases.values()), None
     if has_settings:
         _save(given, generated)
     report_leases6(model, config, time.time())
@@ -219,6 +220,7 @@ def _print_result(
     store: str, *, has_settings: bool,
 ) -> None:  # fmt: skip
     policy = config.policy
+    subnets6 = [*(each for each in policy.subnets6 if not each.is_followed), *policy.followed6]
     if given.json:
         notes = [
             {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
@@ -231,13 +233,13 @@ def _print_result(
             "network": str(config.pool), "reservations": len(policy.reservations), "classes": len(policy.classes),
             "store": store or None, "leases": leases, "leases6": leases6,
             "notes": notes, "more_notes": model.more_notes, "subnets": [str(x.network) for x in policy.subnets],
-            "subnets6": [str(each.network) for each in policy.subnets6],
+            "subnets6": [str(each.network) for each in subnets6],
             "next_steps": [{"text": text, "lines": lines} for text, lines in model.next_steps.items()],
         }  # fmt: skip
         print(json.dumps(document))
         return
     if has_settings:
-        subnets = _count(len(policy.subnets) + len(policy.subnets6), "subnet")
+        subnets = _count(len(policy.subnets) + len(subnets6), "subnet")
         print(f"{given.output}: {subnets}, {_count(len(policy.reservations), 'reservation')}")
     elif results is None:
         print(f"{_count(len(model.leases) + len(model.dhcp6.leases), 'lease')} found, none imported")
@@ -250,7 +252,7 @@ def _print_result(
             print(f"  This is the store of ddhcp@{given.output.stem}; otherwise use --store {store}")
     for line in summary(model, all_locations=False):
         print(line)
-    files = [file for file in (model.lease_file, model.dhcp6.lease_file if policy.subnets6 else "") if file]
+    files = [file for file in (model.lease_file, model.dhcp6.lease_file if subnets6 else "") if file]
     if results is None and files:
         print("\nStop the old DHCP service, then import its leases:")
         print(f"  ddhcp-import -o {given.output} {' '.join(files)}")

@@ -145,6 +145,7 @@ class Subnet6:
     """An IPv6 subnet of the imported server. Most fields are those of :class:`Subnet`.
 
     ``parts``: the networks that ddhcp serves for it, which exclude delegated prefixes.
+    ``follows``: if the old server takes the prefix from ``interface``, all that it has today; ``network`` is the first.
     """
 
     location: Location
@@ -157,6 +158,8 @@ class Subnet6:
     shared_network: str = ""
     rapid_commit: bool = False
     parts: list[IPv6Network] = field(default_factory=list)
+    follows: list[IPv6Network] = field(default_factory=list)
+    interface_ids: list[bytes] = field(default_factory=list)
 
     @property
     def link(self) -> str:

@@ -16,6 +16,7 @@ from .conditions import CIRCUIT_ID, KNOWN, NEVER, REMOTE_ID, Condition, any_of
 from .host_network import HostNetwork
 from .ipv6 import validation as ipv6
 from .ipv6.dual_stack import join_reservations
+from .ipv6.following import Following
 from .ipv6.leases import note_new_server
 from .ipv6.tables import Builder6
 from .model import Host, ImportFailed, ImportModel, Subnet, Subnet6
@@ -109,7 +110,9 @@ def _policy(
     for (what, limit), tables in zip(limits.items(), entries.values(), strict=True):
         if len(tables) > limit:
             raise ValueError(f"the configuration needs {len(tables)} {what}, of {limit} possible")
-    return four.global_settings | six.global_settings, entries
+    global_settings = four.global_settings | six.global_settings
+    Following(model, subnets6).rewrite(global_settings, entries)
+    return global_settings, entries
 
 
 def _server_settings(model: ImportModel, entries: dict[str, list[Table]]) -> Table:

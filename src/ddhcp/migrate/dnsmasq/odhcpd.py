@@ -10,8 +10,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network
 
+from ...core.ipv6.prefix import is_unique_local
 from ..conditions import ALWAYS, Atom, Test
 from ..ipv6 import options, server_duid
+from ..ipv6.following import reserved_addresses, stand_in
 from ..ipv6.lifetimes import PREFERRED, Lifetimes
 from ..model import Host6, Pool6, Subnet6
 from ..options import ARCHITECTURE, hardware, is_address, parse_hex
@@ -56,15 +58,15 @@ class Odhcpd:
             try:
                 if not is_free or section.get("dhcpv6") != "server":
                     raise ValueError("not imported")
-                addresses = self._addresses(section.get("interface", section.name))
-                dhcp6.subnets += [self._subnet(section, each, addresses) for each in addresses]
+                subnets = self._subnets(section)
             except ValueError as error:
                 statement = f"option dhcpv6 {section.get('dhcpv6')}"
                 self.dnsmasq.keeps_ipv6(section.locations["dhcpv6"], statement, f"{error}; {_STAYS}")
                 continue
+            dhcp6.subnets += subnets
             for key in filter(section.get, _NOT_IMPORTED):
                 model.note(section.locations[key], f"option {key}", "this setting of odhcpd is not imported")
-            yield section, addresses[0].ip
+            yield section, subnets[0].network[0]
         if is_free and dhcp6.subnets:
             self._complete()
 
@@ -87,19 +89,30 @@ class Odhcpd:
 
     # --- prefixes ---
 
-    def _addresses(self, name: str) -> list[IPv6Interface]:
+    def _subnets(self, section: Section) -> list[Subnet6]:
+        """Return a subnet for each fixed prefix of a section's interface, or one for all. Raises ValueError."""
+        name = section.get("interface", section.name)
+        interface, device = self.interfaces.get(name) or Section(section.location, "interface", name), self.device(name)
+        is_stated = device in self.dnsmasq.host_network.stated6
+        if is_stated or not (device and interface.get("ip6assign") and self._follows_provider(interface)):
+            addresses = self._addresses(interface, device)
+            return [self._subnet(section, each, addresses[-1].ip) for each in addresses]  # a unique local one lasts
+        if interface.get("ip6assign") != str(LINK_BITS):
+            raise ValueError("ddhcp follows a provider's prefix only with ip6assign 64, and delegates no part of it")
+        network = stand_in(len(self.dnsmasq.model.dhcp6.subnets))
+        subnet = self._subnet(section, IPv6Interface(network), IPv6Address(0))
+        subnet.follows = [network]
+        return [subnet]
+
+    def _addresses(self, section: Section, device: str) -> list[IPv6Interface]:
         """Return the router's addresses on a logical interface, global ones first. Raises ValueError without any."""
-        host_network, device = self.dnsmasq.host_network, self.device(name)
-        section = self.interfaces.get(name) or Section(self.network_globals.location, "interface", name)
-        is_stated = device in host_network.stated6
-        if not is_stated and section.get("ip6assign") and self._follows_provider(section):
-            raise ValueError("the provider may change the prefix; to fix it, pass --address ADDRESS%IFACE/LENGTH")
+        host_network = self.dnsmasq.host_network
         found = [each for known, each in host_network.addresses6 if known == device and not each.is_link_local]
         found = found or [*map(IPv6Interface, section.words("ip6addr")), *self._assigned(section)]
         found = list({each.network: each for each in found if each.network.prefixlen <= LINK_BITS}.values())
         if not (found and device):
             raise ValueError("the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/LENGTH")
-        return sorted(found, key=lambda each: each.packed[0] >> 1 == 0xFC >> 1)
+        return sorted(found, key=lambda each: is_unique_local(int(each)))
 
     def _sources(self, section: Section) -> list[Section]:
         """Return the interfaces whose prefixes may be assigned to one."""
@@ -135,7 +148,7 @@ class Odhcpd:
 
     # --- subnets and hosts ---
 
-    def _subnet(self, section: Section, own: IPv6Interface, addresses: list[IPv6Interface]) -> Subnet6:
+    def _subnet(self, section: Section, own: IPv6Interface, resolver: IPv6Address) -> Subnet6:
         device = self.device(section.get("interface", section.name))
         link = IPv6Network((own.ip, LINK_BITS), strict=False)
         subnet = Subnet6(section.location, link, interface=device, shared_network=device, rapid_commit=True)
@@ -151,11 +164,11 @@ class Odhcpd:
             _LEASE: section.get("leasetime", "12h"), _VALID: section.get("max_valid_lifetime", "90m"),
             PREFERRED: section.get("max_preferred_lifetime", section.get("preferred_lifetime", "45m")),
         }  # fmt: skip
-        subnet.scopes = [[Rule(key, _seconds(text)) for key, text in times.items()], self._options(section, addresses)]
+        subnet.scopes = [[Rule(key, _seconds(text)) for key, text in times.items()], self._options(section, resolver)]
         return subnet
 
-    def _options(self, section: Section, addresses: list[IPv6Interface]) -> list[Rule]:
-        own = [addresses[-1].ip] if section.is_on("dns_service", "1") else []  # a unique local one outlasts the others
+    def _options(self, section: Section, resolver: IPv6Address) -> list[Rule]:
+        own = [resolver] if section.is_on("dns_service", "1") else []
         servers = [IPv6Address(each) for each in section.words("dns") if ":" in each] or own
         domains = section.words("domain") or self.dnsmasq.domain_at(IPv4Address(0)).split()
         clocks = Addresses(IPv6Address(each) for each in section.words("ntp") if ":" in each)
@@ -187,7 +200,7 @@ class Odhcpd:
         if host_id == "ignore":
             host.scopes[0].append(Rule(DENY, True))
         elif number := int(host_id.partition(":")[0] or "0", 16) % (1 << LINK_BITS):
-            host.addresses = [each.network[number] for each in self.dnsmasq.model.dhcp6.subnets]
+            host.addresses = reserved_addresses([IPv6Address(number)], self.dnsmasq.model.dhcp6.subnets)
         return [host] if host.macs or host.duids else []
 
 

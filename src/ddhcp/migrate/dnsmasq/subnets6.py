@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from ipaddress import IPv6Address, IPv6Network
+from ipaddress import IPv6Address, IPv6Interface, IPv6Network
 
+from ...core.ipv6.prefix import is_unique_local
 from ...dhcp6.options import option_text
+from ...settings.addresses6 import FOLLOWED
 from ..conditions import ALWAYS, Atom, Test, any_of, negate
 from ..host_network import HostNetwork
+from ..ipv6.following import reserved_addresses, stand_in
 from ..ipv6.lifetimes import Lifetimes
 from ..ipv6.options import DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, pack_spaces
 from ..model import Host, Host6, ImportModel, Pool6, Subnet6
@@ -47,6 +50,7 @@ class SubnetBuilder6:
         self._service, self._has_dns, self._model, self._host_network = service, shared.has_dns, model, host_network
         self._networks: _Ranges = {}
         self._interfaces: dict[IPv6Network, str] = {}
+        self._follows: dict[IPv6Network, list[IPv6Network]] = {}  # the prefixes that a network stands for
         self._placed: list[tuple[Range6, IPv6Address]] = []  # the given ranges, each with an address in its network
 
     def build(self) -> list[tuple[Range6, IPv6Address]]:
@@ -85,7 +89,7 @@ class SubnetBuilder6:
             cause = "not imported, as the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/64"
             note(given.location, given.text, cause, Severity.SERVICE)
             return
-        if given.constructor:
+        if given.constructor and not self._can_follow(given, found[0][1]):
             cause = "the prefix is now fixed as the interface has it today; edit the subnet if your provider changes it"
             note(given.location, given.text, cause, Severity.SERVICE)
         if given.is_deprecated:
@@ -107,11 +111,33 @@ class SubnetBuilder6:
         ]  # fmt: skip
         if not found and len({each.constructor for each in self._service.ranges} - {""}) == 1:
             found = [("" if is_wild else template.constructor, each) for name, each in known if not name]
-        prefixes = {int(x.ip) >> LINK_BITS << LINK_BITS: name for name, x in found if x.network.prefixlen <= LINK_BITS}
+        if self._can_follow(template, found[0][0] if found else "" if is_wild else template.constructor):
+            names = dict.fromkeys(name for name, _ in found) or [template.constructor]
+            prefixes = {self._followed(x, [each for name, each in found if name == x]): x for x in names}
+        else:
+            prefixes = {_link_of(each): name for name, each in found if each.network.prefixlen <= LINK_BITS}
         return [
-            (replace(template, first=template.first + base, last=template.last and template.last + base), name)
-            for base, name in prefixes.items()
+            (replace(template, first=x[int(template.first)], last=template.last and x[int(template.last)]), name)
+            for x, name in prefixes.items()
         ]
+
+    def _can_follow(self, template: Range6, interface: str) -> bool:
+        """Return whether a constructed range becomes a subnet ::/64, which needs a link to itself and /64 addresses."""
+        own = [each for name, each in self._host_network.addresses6 if name == interface]
+        written = [each.first for each in self._service.ranges if not each.constructor]
+        is_mixed = any(first in _link_of(each) for each in own for first in written)
+        is_wider = any(each.network.prefixlen < LINK_BITS for each in own)
+        return bool(interface) and template.length == LINK_BITS and not is_mixed and not is_wider
+
+    def _followed(self, interface: str, addresses: list[IPv6Interface]) -> IPv6Network:
+        """Return the network that stands for the prefixes of an interface."""
+        for network in self._follows:
+            if self._interfaces.get(network) == interface:
+                return network
+        prefixes = list(dict.fromkeys(each.network for each in addresses if each.network.prefixlen == LINK_BITS))
+        prefixes = sorted(prefixes) or [stand_in(len(self._follows))]
+        self._follows[prefixes[0]] = prefixes
+        return prefixes[0]
 
     def _interface_of(self, network: IPv6Network, given: Range6) -> str:
         set_tags, listed = self._service.tags.evaluate([(PROTOCOL_TAG, ALWAYS)]), self._model.dhcp6.interfaces
@@ -121,7 +147,7 @@ class SubnetBuilder6:
 
     def _subnet(self, network: IPv6Network, ranges: list[Range6]) -> Subnet6:
         service, interface = self._service, self._interfaces[network]
-        subnet = Subnet6(ranges[0].location, network, rapid_commit=True)
+        subnet = Subnet6(ranges[0].location, network, rapid_commit=True, follows=self._follows.get(network, []))
         if any(each.constructor for each in ranges):
             subnet.interface = subnet.shared_network = interface
         else:
@@ -161,8 +187,10 @@ class SubnetBuilder6:
             if not isinstance(rule.value, Addresses):
                 return rule
             code = rule.key if isinstance(rule.key, int) else 0
-            data = rule.value.encode(code, lambda address: self._own(address, network))
-            is_incomplete = _GLOBAL in rule.value and not self._own(_GLOBAL, network)
+            # ddhcp too takes :: for its own address, whose suffix may change with the prefix.
+            is_kept = code == DNS_SERVERS and network in self._follows and not self._host_network.stated6
+            data = rule.value.encode(code, lambda x: [x] if is_kept and x == _GLOBAL else self._own(x, network))
+            is_incomplete = _GLOBAL in rule.value and not (is_kept or self._own(_GLOBAL, network))
             return replace(rule, value=IncompleteAddresses(data) if is_incomplete else data or None)
 
         return replace(setting, rules=list(map(encode, setting.rules)))
@@ -201,6 +229,8 @@ class SubnetBuilder6:
         own = self._own(_LINK_LOCAL, network) or self._own(_GLOBAL, network)
         given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
         servers = [x for each in given for x in self._own(each, network)] if isinstance(given, Addresses) else []
+        if network in self._follows:  # radvd has no way to name the router's address in a changing prefix
+            servers = [own[0] if own and [each] == self._own(_GLOBAL, network) else each for each in servers]
         search = values.get(DOMAIN_SEARCH)
         domains = option_text(DOMAIN_SEARCH, search).split(", ") if isinstance(search, bytes) else []
         matching = [each for each in self._service.ra_parameters if fnmatchcase(interface, each.pattern)]
@@ -209,6 +239,7 @@ class SubnetBuilder6:
             self._model.note(ranges[0].location, network, cause)
         parameters = matching[-1] if matching else RaParameters(ranges[0].location)
         mtu = self._mtu(interface, parameters)
+        networks = {FOLLOWED if each in self._follows else each: ranges for each, ranges in networks.items()}
         return Link(interface, networks, parameters, mtu, list(dict.fromkeys(servers)), domains)
 
     def _mtu(self, interface: str, parameters: RaParameters) -> int:
@@ -223,25 +254,25 @@ class SubnetBuilder6:
 
 def note_several_prefixes(model: ImportModel) -> None:
     """Report the links on which the old server leased an address from each of several prefixes."""
-    links = Counter(each.link for each in model.dhcp6.subnets if each.pools)
-    for subnet in (each for each in model.dhcp6.subnets if each.pools and links[each.link] > 1):
-        cause = "a client now gets an address from only one of the prefixes on its link; offer the others by SLAAC"
+    kinds = {each: (each.link, is_unique_local(int(each.network[0]))) for each in model.dhcp6.subnets if each.pools}
+    counts = Counter(kinds.values())
+    for subnet in (each for each, kind in kinds.items() if counts[kind] > 1):
+        cause = "a client now gets only one global and one unique local address; offer the other prefixes by SLAAC"
         model.note(subnet.location, subnet.network, cause, Severity.SERVICE)
 
 
 def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> Host6:
     """Return the DHCPv6 side of a dhcp-host. An address such as [::5] applies in every /64."""
-    bases = [each.network[0] for each in subnets if each.network.prefixlen == LINK_BITS]
-    complete = [
-        address
-        for each in reversed(addresses)  # dnsmasq tries the last one first
-        for address in ([each] if int(each) >> LINK_BITS or not bases else [base + int(each) for base in bases])
-    ]
+    complete = reserved_addresses(reversed(addresses), subnets)  # dnsmasq tries the last one first
     rules = [replace(x, key=VALID) if x.key == LEASE_TIME else x for x in host.scopes[0] if x.key in (LEASE_TIME, DENY)]
     return Host6(
         host.location, list(host.macs), duids=list(host.client_ids), called=list(host.called), hostname=host.hostname,
         scopes=[rules], tags=set(host.tags), declaration=host.declaration, addresses=complete,
     )  # fmt: skip
+
+
+def _link_of(address: IPv6Interface) -> IPv6Network:
+    return IPv6Network((address.ip, LINK_BITS), strict=False)
 
 
 def _matches(name: str, patterns: list[str]) -> bool:

@@ -20,7 +20,6 @@ from .toml_values import profile_table
 from .validation import cover
 
 _LONGEST_AS_PREFIX = 112  # smaller ranges read better as FIRST-LAST
-_IDENTIFIERS = {"mac", "duid", "called", "circuit-id", "remote-id"}
 
 
 class Builder6:
@@ -91,11 +90,6 @@ class Builder6:
     def _reservation(self, host: Host6, subnets: list[Subnet6]) -> Table:
         table = identifier_table(host)
         table |= {key: str(each[0]) for key, each in (("address", host.addresses), ("prefix", host.prefixes)) if each}
-        if table.keys() & _IDENTIFIERS == {"mac"} and not all(map(self._links.is_attached, subnets)):
-            cause = (
-                "behind a relay, ddhcp knows a MAC address only from option 79; if yours lacks it, add the host's duid"
-            )
-            self._model.note(host.location, host.macs[0].hex(":"), cause, Severity.SERVICE)
         settings = host_settings(host, self._classes.tags, self._model)
         settings |= profile_table(self._levels.hosts[host], self._all_times)
         matters = settings or self._classes.tables or self._classes.tests_known or not host.addresses

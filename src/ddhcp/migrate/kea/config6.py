@@ -29,7 +29,7 @@ _VALID = "valid-lifetime"
 _DEFAULT_VALID_S = 7200
 _ISC_ENTERPRISE = 2495
 _IDENTIFIERS = ("hw-address", "duid")
-_MAC_FROM_RELAY = {"any", "client-link-addr-option", "rfc6939"}  # the mac-sources that include ddhcp's
+_MAC_FROM_RELAY = {"any", "client-link-addr-option", "rfc6939", "duid"}  # the mac-sources that include ddhcp's
 _RELAY_SUPPLIED = ["65"]  # the default of relay-supplied-options
 
 
@@ -75,7 +75,7 @@ class Kea6(KeaServer):
 
     def _relay_options(self, root: Node) -> None:
         if (sources := root.items("mac-sources", str)) and not _MAC_FROM_RELAY.intersection(sources):
-            cause = "ddhcp takes a client's MAC address from the frame, or from the relay's option 79"
+            cause = "ddhcp takes a client's MAC address from the frame, the relay's option 79 or the DUID"
             self._model.note(root.locations["mac-sources"], "mac-sources", cause, Severity.SERVICE)
         if root.items("relay-supplied-options", str) not in ([], _RELAY_SUPPLIED):
             cause = "ddhcp does not pass on options that a relay supplies (RFC 6422); set them in the subnet"
@@ -115,6 +115,7 @@ class Kea6(KeaServer):
         for relay in (relay for each in networks for relay in each.children("relay")):
             given = map(IPv6Address, relay.items("ip-addresses", str) + relay.items("ip-address", str))
             subnet.relays = [each for each in given if not each.is_unspecified] or subnet.relays
+        subnet.interface_ids = [each.encode() for each in filter(None, [inherited(networks, "interface-id", str)])]
         subnet.rapid_commit = bool(inherited(chain, "rapid-commit", bool))
         subnet.guard = all_of(*map(self._classes.guard, networks))
         levels = [(each, ALWAYS) for each in networks]

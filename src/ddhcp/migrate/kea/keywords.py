@@ -33,10 +33,6 @@ _EXCLUDED = "ddhcp excludes no part of a delegated prefix (RFC 6603); give the l
 _CAUSES = {
     "hosts-database": _HOSTS, "hosts-databases": _HOSTS, "config-control": _SETTINGS,
     "excluded-prefix": (_EXCLUDED, Severity.SERVICE), "excluded-prefixes": (_EXCLUDED, Severity.SERVICE),
-    "interface-id": (
-        "ddhcp selects the subnet by the relay's link-address; add that to relays if it is outside the subnet",
-        Severity.SERVICE,
-    ),
     "flex-id": ("ddhcp cannot identify a host by an expression; use duid, mac or circuit-id", Severity.SERVICE),
 }  # fmt: skip
 

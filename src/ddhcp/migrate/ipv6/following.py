@@ -1,0 +1,116 @@
+"""Turn the subnets whose prefix the old server takes from an interface into subnets ``::/64``, which do the same.
+
+Until the tables are written, one prefix stands for all that the interface has and will have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from ipaddress import IPv6Address, IPv6Network, ip_address
+
+from ...core import NodeConfig
+from ...core.ipv6.prefix import Prefix
+from ...settings.addresses6 import FOLLOWED
+from ..model import ADDRESS_BITS, ImportModel, Lease6, Subnet6
+from ..report import Severity
+from ..toml_values import Table
+
+MAX_PREFIXES = 256  # of imported leases; each link has only a few
+_STAND_INS = IPv6Network("3fff::/20")  # for documentation (RFC 9637)
+_DNS = "dns-servers"  # the one option that takes suffixes
+
+
+def stand_in(number: int) -> IPv6Network:
+    """Return a prefix for an interface whose own are unknown."""
+    return IPv6Network((_STAND_INS[number << ADDRESS_BITS - FOLLOWED.prefixlen], FOLLOWED.prefixlen))
+
+
+def suffix_of(address: IPv6Address) -> int:
+    """Return the part of an address that stays when its prefix changes."""
+    return int(address) & int(FOLLOWED.hostmask)
+
+
+def reserved_addresses(given: Iterable[IPv6Address], subnets: Sequence[Subnet6]) -> list[IPv6Address]:
+    """Complete a host's addresses. A suffix applies in every /64, and one address stands for all followed prefixes."""
+    followed = [prefix for each in subnets for prefix in each.follows]
+    fixed = [each.network for each in subnets if not each.follows and each.network.prefixlen == FOLLOWED.prefixlen]
+    found: list[IPv6Address] = []
+    for address in given:
+        networks = followed[:1] if any(address in each for each in followed) else []
+        networks = [*fixed, *followed[:1]] if address in FOLLOWED else networks
+        found += [each[suffix_of(address)] for each in networks] or [address]
+    return list(dict.fromkeys(found))
+
+
+class Following:
+    """Rewrites the generated tables for the subnets that follow an interface."""
+
+    def __init__(self, model: ImportModel, subnets: Sequence[Subnet6]) -> None:
+        self._model = model
+        self._subnets = {str(each.network): each for each in subnets if each.follows}
+        self._prefixes = [prefix for each in self._subnets.values() for prefix in each.follows]
+
+    def rewrite(self, global_settings: Table, entries: dict[str, list[Table]]) -> None:
+        """Replace today's prefixes in the global settings and in the tables of each TOML array."""
+        if not self._subnets:
+            return
+        for table in entries["class"]:
+            self._check_class(table)
+        for table in (global_settings, *(each for tables in entries.values() for each in tables)):
+            self._rewrite_options(table.get("options6") or table.get("options") or {})
+            if subnet := self._subnets.get(table.get("network", "")):
+                table.pop("relays", None)
+                table |= {"network": str(FOLLOWED), "interface": subnet.interface}
+            if "subnets" in table:
+                names = (str(FOLLOWED) if name in self._subnets else name for name in table["subnets"])
+                table["subnets"] = list(dict.fromkeys(names))
+            if "ranges" in table:
+                table["ranges"] = list(dict.fromkeys(map(self._range, table["ranges"])))
+            if "address" in table:
+                given = table["address"]
+                table["address"] = list(map(self._suffix, given)) if isinstance(given, list) else self._suffix(given)
+
+    def _check_class(self, table: Table) -> None:
+        starts = [ip_address(each.partition("-")[0].partition("/")[0]) for each in table.get("ranges", ())]
+        named = [x for name, x in self._subnets.items() if name in table.get("subnets", ())]
+        named = named or [x for x in self._subnets.values() if any(start in x.network for start in starts)]
+        if 0 < len(named) < len(self._subnets):
+            cause = f"the class now applies on every interface with a subnet {FOLLOWED}; write out this prefix instead"
+            self._model.note(named[0].location, table["name"], cause, Severity.SERVICE)
+
+    def _rewrite_options(self, options: Table) -> None:
+        for name, value in options.items():
+            if isinstance(value, list) and name == _DNS:
+                options[name] = list(dict.fromkeys(map(self._suffix, value)))
+            elif isinstance(value, list) and list(map(self._suffix, value)) != value:
+                cause = "the option has an address in today's prefix; edit it if the prefix changes"
+                self._model.note(next(iter(self._subnets.values())).location, name, cause, Severity.OPERATION)
+
+    def _range(self, text: str) -> str:
+        first, slash, length = text.partition("/")
+        return "-".join(map(self._suffix, first.split("-"))) + slash + length
+
+    def _suffix(self, text: str) -> str:
+        try:
+            address = IPv6Address(text)
+        except ValueError:
+            return text
+        return str(IPv6Address(suffix_of(address))) if any(address in each for each in self._prefixes) else text
+
+
+def with_leased_prefixes(config: NodeConfig, leases: Iterable[Lease6]) -> NodeConfig:
+    """Return a configuration as the node will apply it once its interfaces have the prefixes of these leases."""
+    policy, by_prefix = config.policy, dict[Prefix, list[int]]()
+    for lease in leases if policy.followed6 else ():
+        if lease.leased.prefixlen == ADDRESS_BITS:
+            suffix = suffix_of(lease.leased[0])
+            by_prefix.setdefault(Prefix(int(lease.leased[0]) - suffix, FOLLOWED.prefixlen), []).append(suffix)
+    derived = []
+    for prefix, suffixes in list(by_prefix.items())[:MAX_PREFIXES]:
+        if not any(prefix.overlaps(each.network) for each in policy.subnets6):
+            follower = max(
+                policy.followed6, key=lambda x: sum(y.first <= each <= y.last for y in x.ranges for each in suffixes)
+            )
+            derived.append(follower.with_prefix(prefix, follower.interface, has_pools=False, is_retired=False))
+    return replace(config, policy=replace(policy, subnets6=(*policy.subnets6, *derived))) if derived else config
