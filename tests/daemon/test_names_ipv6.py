@@ -114,6 +114,15 @@ def test_a_reserved_name_is_published_for_a_relayed_client_that_only_its_duid_id
     assert Names(lan, 0).published() == {held: "desk.lan"}
 
 
+def test_a_registered_address_has_its_name_until_it_expires() -> None:
+    lan = Lan6(1)
+    names = Names(lan, 0)
+    called(lan, "phone").register("2001:db8:1:0:a:b:c:d", 60)
+    assert names.published() == {"2001:db8:1:0:a:b:c:d": "phone.lan"}
+    lan.run_for(60)
+    assert names.published() == {}
+
+
 def test_a_peer_fetches_all_pages_but_version_0_3_gets_no_ipv6() -> None:
     lan = Lan6(1)
     expected = {called(lan, label, kinds=(c.OPT_IA_NA,)).boot()[0]: label for label in (f"{n:x<60}" for n in range(20))}

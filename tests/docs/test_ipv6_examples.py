@@ -12,9 +12,9 @@ from ddhcp.dhcp6 import constants as c
 from ddhcp.dhcp6.options import format_option
 from ddhcp.settings import Settings, combine, dhcp, parse
 from ddhcp.settings.policy import make_policy
-from support.dhcp6 import NA, PD, Client6, Lan6, address, withdrawn
+from support.dhcp6 import NA, PD, Client6, FollowingLan, Lan6, address, withdrawn
 
-FIRST, OPTIONS, PREFIXES, RELAYS, RESERVATIONS = (
+FIRST, FOLLOWING, OPTIONS, PREFIXES, RELAYS, RESERVATIONS = (
     block.text for block in pages.blocks(pages.ROOT / "docs/how-to/ipv6.md") if block.language == "toml"
 )
 ASKS = {c.OPT_ORO: b"".join(code.to_bytes(2, "big") for code in (23, 24, 56, 59, 82))}
@@ -45,6 +45,16 @@ def test_a_client_keeps_its_address_when_a_server_fails() -> None:
     lan.kill(0)
     client.at = None
     assert client.rebind() == [held]
+
+
+def test_a_reserved_host_follows_the_prefix() -> None:
+    policy = policy_of(FOLLOWING.replace("lan0", "client0"))
+    lan = FollowingLan(2, followed6=policy.followed6, reservations=policy.reservations)
+    printer = lan.client(kinds=(NA,))
+    printer.mac = bytes.fromhex("02005e100001")
+    assert printer.boot() == ["2001:db8:1::9"]
+    lan.set_prefixes({"2001:db8:2::": (3600, 7200)})
+    assert printer.renew() == ["2001:db8:2::9"]
 
 
 def test_options_and_lifetimes() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from ...primitives.identifiers import Address
@@ -82,6 +83,12 @@ class Reservation:
     def has_suffix(self) -> bool:
         """Whether ``address6`` is only the second half of an address, for each followed prefix."""
         return self.address6 is not None and self.address6 in ANY_LINK
+
+    def addresses6(self, prefixes: Sequence[Prefix]) -> list[int]:
+        """Return its IPv6 address, or the one that its suffix has in each of the followed ``prefixes``."""
+        if self.address6 is None:
+            return []
+        return [each.first | self.address6 for each in prefixes] if self.has_suffix else [self.address6]
 
     def in_prefix(self, network: Prefix) -> Reservation:
         """Return the reservation of the address that this one's suffix has in a /64."""

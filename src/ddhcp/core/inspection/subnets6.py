@@ -76,7 +76,7 @@ class Subnet6Inspection(Component):
         return PoolUsage(prefix, length, size, used, free, sum(map(self._leases.free_in_scope, scopes)), is_served)
 
     def views(self, now: float) -> list[Subnet6View]:
-        """Describe each subnet, in the order of their addresses."""
+        """Describe each subnet but those of former prefixes, in the order of their addresses."""
         context, plan, dhcp6 = self._context, self._leases.plan, self._components.dhcp6
         slots, everyone = plan.slots, context.config.policy.everyone
         if slots is None or dhcp6 is None:
@@ -85,6 +85,8 @@ class Subnet6Inspection(Component):
         found = []
         for number, usage in enumerate(self.usage(now)):
             subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
+            if subnet.is_retired and not subnet.prefix_pools:
+                continue
             spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
             peers = self._reach.serving(Address(spans[0][0])) if spans else []
             links = [link for name, link in dhcp6.links.links.items() if number in dhcp6.links.subnets_on(name)]

@@ -213,12 +213,13 @@ class Inspection(Component):
     def lease(self, address: Address) -> StoredLease | None:
         """Return the latest binding of ``address``, if this node owns or is claiming its block."""
         lease = self._leases.at(address)
-        return lease.stored() if lease is not None and self._is_own(lease.address) else None
+        own = lease.stored() if lease is not None and self._is_own(lease.address) else None
+        return self.slots.registration(address) or own
 
     def record(self, address: Address) -> StoredLease | None:
         """Return the latest binding of ``address``, or its replica."""
         lease = self._leases.at(address)
-        return lease.stored() if lease is not None else None
+        return self.slots.registration(address) or (lease.stored() if lease is not None else None)
 
     def lease_of(self, chaddr: bytes) -> StoredLease | None:
         """Return the latest binding of a client by its chaddr (16 bytes)."""
@@ -274,8 +275,14 @@ class Inspection(Component):
         """Return up to ``limit`` bindings that match ``wanted`` from address ``first`` on, and the next address.
 
         The next address is None after the last page. ``copies`` lists the replicated blocks instead of the own ones.
-        ``ipv6`` lists the slots instead of the IPv4 addresses.
+        ``ipv6`` lists the slots instead of the IPv4 addresses, and the registered addresses as own ones.
         """
+        page = self._page(first, limit, wanted, copies=copies, ipv6=ipv6)
+        return self.slots.with_registrations(page, first, limit, wanted) if ipv6 and not copies else page
+
+    def _page(
+        self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None, *, copies: bool, ipv6: bool
+    ) -> tuple[list[StoredLease], int | None]:
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
         if early := self._leased_before_claim():

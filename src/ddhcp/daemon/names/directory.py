@@ -99,5 +99,4 @@ def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease
 
 def reserved_addresses(host: Reservation, prefixes: Sequence[Prefix]) -> list[int]:
     """Return the addresses of a reservation. A suffix stands for one in each of ``prefixes``."""
-    in_ipv6 = [host.in_prefix(each).address6 for each in prefixes] if host.has_suffix else [host.address6]
-    return [each for each in (host.address, *in_ipv6) if each is not None]
+    return [*([] if host.address is None else [host.address]), *host.addresses6(prefixes)]

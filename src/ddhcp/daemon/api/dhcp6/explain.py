@@ -61,7 +61,7 @@ class Explainer:
             return _NOTHING_OF_IPV4 | {"address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
         slot, leased = found
         because = [] if leased == wanted else [f"{wanted} is part of the prefix {leased}."]
-        hosts = [host for host in node.reservations() if leased in _reserved(host)]
+        hosts = [host for host in node.reservations() if leased in _reserved(host, node)]
         because += [f"{_origin(host)} reserves it for host {host.name}: no other client gets it." for host in hosts]
         if slot in node.held():
             because.append("An operator has excluded it from leasing (ddhcpctl reserve).")
@@ -87,6 +87,8 @@ class Explainer:
 
     def _outside(self, wanted: Prefix) -> str:
         for subnet in self._node.config.policy.subnets6:
+            if wanted.first in subnet.network and subnet.is_retired:
+                return f"{subnet.interface} no longer uses {subnet.network}, so a client gets another address."
             if wanted.length == BITS and wanted.first in subnet.network:
                 return (
                     f"{wanted} is in subnet {subnet.network}, but not among its dynamic or reserved addresses: it is "
@@ -142,8 +144,8 @@ class Explainer:
         wanted = name.strip().lower()
         for host in self._node.reservations():
             is_called = wanted in (host.name.lower(), host.hostname.decode(errors="replace").lower())
-            if wanted and is_called and host.address is None and (host.duids or _reserved(host)):
-                return self.client(host.duids[0]) if host.duids else self.address(_reserved(host)[0])
+            if wanted and is_called and host.address is None and (host.duids or _reserved(host, self._node)):
+                return self.client(host.duids[0]) if host.duids else self.address(_reserved(host, self._node)[0])
         unserved = map(self._slots.client, self._node.decisions.called(wanted.encode(errors="replace")))
         duids = sorted({client.duid for client in unserved if client is not None and client.duid})
         if len(duids) > 1:
@@ -161,7 +163,7 @@ class Explainer:
                 because.append(f"DHCPv6 {kind} {client.iaid}: {describe_decision(decisions[-1], _OUTCOMES)}")
             rows += decisions
         for host in hosts:
-            if reserved := _reserved(host):
+            if reserved := _reserved(host, self._node):
                 because.append(f"{_origin(host)} reserves {' and '.join(map(str, reserved))} for it.")
         silent = (
             "No recent DHCPv6 message from this client: it is on another network, its packets do not arrive here, or "
@@ -183,8 +185,9 @@ class Explainer:
         }
 
 
-def _reserved(host: Reservation) -> list[Prefix]:
-    return [each for each in (None if host.address6 is None else Prefix(host.address6), host.prefix6) if each]
+def _reserved(host: Reservation, node: Node) -> list[Prefix]:
+    addresses = host.addresses6(node.config.policy.followed_prefixes())
+    return [*map(Prefix, addresses), *([host.prefix6] if host.prefix6 else [])]
 
 
 def _origin(host: Reservation) -> str:

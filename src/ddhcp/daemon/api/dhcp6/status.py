@@ -24,7 +24,7 @@ def ipv6_status(
     by_subnet = node.subnets.ipv6.usage(now)
     usage = [pool for pools in by_subnet for pool in pools]
     status: dict[str, object] = {
-        "subnets": len(by_subnet),
+        "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
         "addresses": usage_fields([pool for pool in usage if pool.length == BITS]),
         "prefixes": usage_fields([pool for pool in usage if pool.length != BITS]),
         "leases": {
