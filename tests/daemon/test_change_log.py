@@ -122,7 +122,7 @@ def test_a_backup_keeps_entries_that_clash_with_one_nodes_file(cluster: Cluster)
 def test_a_backup_restores_a_reservation_whose_subnet_was_removed_concurrently(cluster: Cluster) -> None:
     cluster.run(0, "set-subnet", network="172.16.0.0/24", lease_time="1h")
     cluster.isolate(2)
-    cluster.run(0, "config-apply", toml="dhcp.lease-time = 99")
+    cluster.run(0, "config-apply", toml="dhcp.lease-time = 99", prune=True)
     cluster.run(2, "reserve-host", mac=PHONE, address="172.16.0.9")
     cluster.isolate(None)
     pass_time(cluster, 60)

@@ -144,6 +144,8 @@ def test_successful_changes_match_the_description(daemon: Daemon) -> None:
     for method, path, arguments in (
         ("PUT", "/config", {"body": {"toml": toml, "dry_run": True}}),
         ("PUT", "/config", {"body": {"toml": toml}}),
+        ("POST", "/config/merge", {"body": {"toml": '[[class]]\nname = "a"\nvendor-class = "b"'}}),
+        ("POST", "/config/remove", {"body": {"keys": ["class a"]}}),
         ("POST", "/config/rollback", {"body": {}}),
         ("PATCH", "/config", {"body": {"values": {"dns-servers": "10.0.0.53"}}}),
         ("GET", "/config/log", {}),

@@ -37,6 +37,18 @@ def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
     yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."
 
 
+def consequences(reply: Object, limit: int | None) -> Iterator[str]:
+    """Format the difference, what a file did not change, and the clients that lose their address."""
+    yield from difference(reply, limit)
+    if reply.get("ignored"):
+        yield f"Local settings, not shared: {', '.join(reply['ignored'])}"
+    if reply.get("kept"):
+        yield f"Kept {reply['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
+    yield from overrides(reply)
+    if count := reply.get("clients_affected"):
+        yield "1 client loses its address." if count == 1 else f"{count} clients lose their addresses."
+
+
 def log_entry(entry: Object) -> Iterator[str]:
     """Format one change of the change log: a heading, the difference and an empty line."""
     from .formatting import date_and_time

@@ -81,7 +81,9 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     config = add(
         "config", config_commands.status, "show or change the DHCP policy of all nodes",
         "  ddhcpctl config show > policy.toml       back up\n"
-        "  ddhcpctl config apply policy.toml\n"
+        "  ddhcpctl config edit\n"
+        "  ddhcpctl config merge guests.toml        add a subnet, class or option\n"
+        "  ddhcpctl config remove subnet 10.0.20.0/24\n"
         "  ddhcpctl config set dns-servers=10.0.0.53 lease-time=12h\n"
         "  ddhcpctl config log                      who changed what\n"
         "  ddhcpctl config rollback\n"
@@ -101,8 +103,15 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     apply = action("apply", config_commands.apply, "replace the shared configuration with a file")
     apply.add_argument("file", metavar="FILE", help="a configuration file; - for standard input")
     apply.add_argument(
-        "--prune", action="store_true", help="remove reservations and denied devices even if the file lists none"
+        "--prune", action="store_true", help="remove subnets and reserved or denied devices even if the file lists none"
     )
+    edit = action("edit", config_commands.edit, "change it in $EDITOR, and see the difference first")
+    merge = action("merge", config_commands.merge, "add a file's settings, and remove nothing")
+    merge.add_argument("file", metavar="FILE", help="a part of a configuration; - for standard input")
+    remove = action("remove", config_commands.remove, "remove subnets or classes")
+    remove.add_argument("kind", choices=("subnet", "class"), help="what to remove")
+    remove.add_argument("items", nargs="+", metavar="NAME", help="a subnet's network or name, or a class's name")
+    remove.add_argument("--prune", action="store_true", help="also remove the reservations in the subnets")
     assign = action("set", config_commands.set_values, "change global settings or options")
     assign.add_argument("items", nargs="+", metavar="KEY=VALUE", help="for example lease-time=12h")
     unset = action("unset", config_commands.set_values, "restore the defaults of global settings or options")
@@ -112,8 +121,14 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     log.add_argument("log_version", nargs="?", type=int, metavar="VERSION", help="show this change in full")
     restore = action("restore", config_commands.restore, "return to the state just after a change in the log")
     restore.add_argument("log_version", type=int, metavar="VERSION", help="as listed by ddhcpctl config log")
-    for parser in (apply, assign, unset, rollback, restore):
+    for parser in (apply, edit, merge, remove, assign, unset, rollback, restore):
         parser.add_argument("-n", "--dry-run", action="store_true", help=_DRY_RUN_HELP)
+        parser.add_argument("-y", "--yes", action="store_true", help="do not ask, even if clients lose addresses")
+        if parser is not edit:
+            parser.add_argument(
+                "--base-version", type=int, metavar="VERSION",
+                help="refuse if the configuration has changed since this version of config show",
+            )  # fmt: skip
     action("resolve", config_commands.resolve, "clear edit conflicts, keeping the later edits")
 
     key = add(

@@ -1,13 +1,14 @@
-"""``ddhcpctl config``: shows, applies and rolls back the shared configuration."""
+"""``ddhcpctl config``: shows, changes and rolls back the shared configuration."""
 
 from __future__ import annotations
 
 import argparse
 import sys
+from contextlib import nullcontext
 
 from ..console.output import showing_wait
 from ..control_protocol.protocol import MAX_REQUEST
-from .change_report import MAX_CHANGES, confirmations, difference, log_entry, overrides, print_lines, summary
+from .change_report import MAX_CHANGES, confirmations, consequences, log_entry, print_lines, summary
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 
@@ -17,7 +18,7 @@ MAX_FILE_BYTES = MAX_REQUEST // 2  # leaves room for JSON escapes
 def read_input(name: str) -> bytes:
     """Read a file, or standard input for "-"."""
     try:
-        with sys.stdin.buffer if name == "-" else open(name, "rb") as file:
+        with nullcontext(sys.stdin.buffer) if name == "-" else open(name, "rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
         raise CtlError(f"cannot read {name}: {error.strerror}") from None
@@ -26,51 +27,118 @@ def read_input(name: str) -> bytes:
     return data
 
 
-def change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
+def read_toml(name: str) -> str:
+    """Read a configuration file, or standard input for "-"."""
+    from ..settings.toml_syntax import decode
+
+    try:
+        return decode(read_input(name))
+    except UnicodeDecodeError:
+        raise CtlError(f"{name} is not UTF-8 text; save it as UTF-8") from None
+
+
+def is_interactive(options: argparse.Namespace) -> bool:
+    """Return whether there is a person to ask before a change."""
+    return not (options.yes or options.json or options.dry_run) and sys.stdin.isatty() and sys.stdout.isatty()
+
+
+def ask(question: str) -> str:
+    """Return the first letter of the answer, in lower case; "n" at the end of the input."""
+    print(question, end=" ", flush=True)
+    return (sys.stdin.readline() or "n").strip()[:1].lower()
+
+
+def _send(daemon: Daemon, command: str, *, dry_run: bool, **arguments: object) -> Object:
+    try:
+        with showing_wait("Checking the change" if dry_run else "Applying the change on all nodes"):
+            return daemon.ask(command, dry_run=dry_run, **arguments)
+    except CtlError as error:
+        if (source := arguments.get("source")) is None:
+            raise
+        # The control protocol has one line for all problems of a file.
+        raise CtlError(str(error).replace(f"; {source}:", f"\nddhcpctl: {source}:")) from None
+
+
+def preview(daemon: Daemon, command: str, **arguments: object) -> Object:
+    """Print what a configuration change would do."""
+    reply = _send(daemon, command, dry_run=True, **arguments)
+    print_lines(*consequences(reply, None))
+    return reply
+
+
+def change(
+    daemon: Daemon, options: argparse.Namespace, command: str, *, is_previewed: bool = False, **arguments: object
+) -> Object:
     """Send a configuration change and print its diff and the nodes that confirmed it."""
-    with showing_wait("Checking the change" if options.dry_run else "Applying the change on all nodes"):
-        reply = daemon.ask(command, dry_run=options.dry_run, **arguments)
+    reply = _send(daemon, command, dry_run=options.dry_run, **arguments)
     if options.json:
         return reply
-    print_lines(*difference(reply, None if options.dry_run else MAX_CHANGES))
-    if reply.get("ignored"):
-        print_lines(f"Local settings, not shared: {', '.join(reply['ignored'])}")
-    if reply.get("kept"):
-        print_lines(f"Kept {reply['kept']} reserved or denied device(s): the file lists none. --prune removes them.")
-    print_lines(*overrides(reply))
+    if not is_previewed:
+        print_lines(*consequences(reply, None if options.dry_run else MAX_CHANGES))
     print_lines(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
     if reply.get("warning"):
         print_lines(f"warning: {reply['warning']}")
     return reply
 
 
-def apply(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Apply a file's DHCP policy to all nodes."""
-    from ..settings.toml_syntax import decode
+def _confirmed_change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
+    """Like :func:`change`, but on a terminal ask first if clients would lose their addresses."""
+    arguments["base_version"] = options.base_version
+    is_previewed = False
+    if is_interactive(options):
+        planned = _send(daemon, command, dry_run=True, **arguments)
+        if is_previewed := bool(planned.get("clients_affected")):
+            print_lines(*consequences(planned, MAX_CHANGES))
+            if ask("Apply on all nodes? [y/N]") != "y":
+                raise CtlError("cancelled; nothing was changed")
+            arguments["base_version"] = planned["version"]
+    return change(daemon, options, command, is_previewed=is_previewed, **arguments)
 
-    try:
-        toml = decode(read_input(options.file))
-    except UnicodeDecodeError:
-        raise CtlError(f"{options.file} is not UTF-8 text; save it as UTF-8") from None
+
+def _upload(options: argparse.Namespace) -> dict[str, object]:
     source = "input" if options.file == "-" else options.file.encode(errors="replace").decode()
-    try:
-        return change(daemon, options, "config-apply", toml=toml, source=source, prune=options.prune)
-    except CtlError as error:  # the control protocol has one line for all problems
-        raise CtlError(str(error).replace(f"; {source}:", f"\nddhcpctl: {source}:")) from None
+    return {"toml": read_toml(options.file), "source": source}
+
+
+def apply(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Replace the DHCP policy of all nodes with a file's."""
+    reply = _confirmed_change(daemon, options, "config-apply", prune=options.prune, **_upload(options))
+    if reply.get("kept") and reply["counts"]["removed"] and not options.json:
+        undo = "" if options.dry_run else "ddhcpctl config rollback, then "
+        print_lines(f"To add the file and remove nothing: {undo}ddhcpctl config merge FILE")
+    return reply
+
+
+def merge(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Add a file's DHCP policy to that of all nodes."""
+    return _confirmed_change(daemon, options, "config-merge", **_upload(options))
+
+
+def edit(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Change the DHCP policy of all nodes in an editor."""
+    from .config_editor import edit_in_editor
+
+    return edit_in_editor(daemon, options)
+
+
+def remove(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Remove subnets or classes on all nodes."""
+    keys = [f"{options.kind} {each}" for each in options.items]
+    return _confirmed_change(daemon, options, "config-remove", keys=keys, prune=options.prune)
 
 
 def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Change or remove single settings on all nodes."""
     if options.action == "unset":
-        return change(daemon, options, "config-set", values=dict.fromkeys(options.items))
+        return _confirmed_change(daemon, options, "config-set", values=dict.fromkeys(options.items))
     if not all("=" in item for item in options.items):
         raise CtlError("write KEY=VALUE, for example: ddhcpctl config set dns-servers=10.0.0.53")
-    return change(daemon, options, "config-set", values=dict(item.split("=", 1) for item in options.items))
+    return _confirmed_change(daemon, options, "config-set", values=dict(item.split("=", 1) for item in options.items))
 
 
 def rollback(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Undo the most recent configuration change."""
-    return change(daemon, options, "config-rollback")
+    return _confirmed_change(daemon, options, "config-rollback")
 
 
 def log(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -84,17 +152,15 @@ def log(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def restore(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Return the shared configuration to a recorded version."""
-    return change(daemon, options, "config-restore", version=options.log_version)
+    return _confirmed_change(daemon, options, "config-restore", version=options.log_version)
 
 
 def show(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Print the shared configuration as TOML."""
     reply = daemon.ask("config-show", effective=options.effective)
     if not options.json:
-        print(
-            f"# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE\n\n{reply['toml']}",
-            end="",
-        )
+        print("# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE")
+        print(f"# Version {reply['version']}\n\n{reply['toml']}", end="")
         if reply["local_only"]:
             print(
                 f"ddhcpctl: {reply['local_only']} policy setting(s) of this node's own file or flags are not shared; "

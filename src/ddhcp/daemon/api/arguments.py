@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from ipaddress import AddressValueError, IPv4Address
 
 from .rows import ETHERNET_SIZE, parse_mac
@@ -15,10 +15,14 @@ Answer = dict[str, object]
 
 
 class RequestError(ValueError):
-    """A rejected API request, with a one-line message. ``kind``: "bad-request", "not-found" or "conflict"."""
+    """A rejected API request, with a one-line message. ``kind``: "bad-request", "not-found" or "conflict".
 
-    def __init__(self, text: str, kind: str = "bad-request") -> None:
+    ``problems``: for an invalid document, the ``line`` and ``message`` of each error.
+    """
+
+    def __init__(self, text: str, kind: str = "bad-request", problems: Sequence[Answer] = ()) -> None:
         super().__init__(text)
+        self.problems = problems
         self.kind = kind
 
 

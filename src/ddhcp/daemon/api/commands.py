@@ -154,6 +154,8 @@ class Api:
             "config-status": lambda arguments: self._config.details(arguments),
             "config-show": lambda arguments: self._config.show(arguments),
             "config-apply": lambda arguments: self._config.apply(arguments),
+            "config-merge": lambda arguments: self._config.merge(arguments),
+            "config-remove": lambda arguments: self._config.remove(arguments),
             "config-set": lambda arguments: self._config.set_values(arguments),
             "config-rollback": lambda arguments: self._config.rollback(arguments),
             "config-log": lambda arguments: self._config.log(arguments),
@@ -208,7 +210,8 @@ class Api:
 
     @cached_property
     def _config(self) -> ConfigCommands:
-        return ConfigCommands(self._node, self._host.shared_config, self.cluster.confirmations, self._clock)
+        manager, confirmations = self._host.shared_config, self.cluster.confirmations
+        return ConfigCommands(self._node, manager, confirmations, self._leases, self._clock)
 
     @cached_property
     def _client_commands(self) -> ClientCommands:

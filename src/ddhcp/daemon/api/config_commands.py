@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 from itertools import islice
 from typing import Any, Final
 
+from ...console.errors import SettingsError
 from ...control_protocol.protocol import MAX_REQUEST
 from ...core import Node
 from ...dhcp import option_text
@@ -15,13 +17,15 @@ from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, dhcp
 from ...settings.options import ipv6_addresses
 from ...settings.options6 import DNS_SERVERS
+from ...settings.value_types import excerpt
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
-from ..runtime.deferred import Deferred, settled
+from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import change_log, document, edits, entries
 from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
-from ..shared_config.records import CONFLICT, IPV6, Changes, Record, RecordMap, is_entry
+from ..shared_config.records import CONFLICT, IPV6, ORDER, Changes, Record, RecordMap, Values, is_entry
+from .affected_clients import AffectedClients, ListLeases, may_take_addresses
 from .arguments import (
     MAX_NUMBER,
     MAX_SEARCH,
@@ -48,8 +52,10 @@ class ConfigCommands:
     """Implements the control commands ``config-*``, ``set-subnet`` and ``subnet-settings``."""
 
     def __init__(
-        self, node: Node, manager: ConfigManager, confirmations: Confirmations, clock: Callable[[], float]
-    ) -> None:
+        self, node: Node, manager: ConfigManager, confirmations: Confirmations, leases: ListLeases,
+        clock: Callable[[], float],
+    ) -> None:  # fmt: skip
+        self._leases = leases
         self._node = node
         self.manager = manager
         self._confirmations = confirmations
@@ -61,13 +67,30 @@ class ConfigCommands:
         arguments: Arguments,
         timeout_s: float = CONFIRM_S,
         may_be_inactive: Callable[[str], bool] = lambda key: False,
+        *,
+        counts_clients: bool = False,
     ) -> Deferred[Answer]:
-        """Apply a configuration edit and report which nodes confirmed it. Honours the argument ``dry_run``.
+        """Apply a configuration edit and report which nodes confirmed it. Honours ``dry_run`` and ``base_version``.
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
+        ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
         """
         dry_run = bool_argument(arguments, "dry_run")
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
+        base = None if arguments.get("base_version") is None else int_argument(arguments, "base_version", 0, MAX_NUMBER)
+
+        def make_on_base(shared: RecordMap) -> Changes:
+            if base not in (None, shared.version):
+                raise RequestError(
+                    f"the shared configuration has changed since version {base}, so nothing was applied; "
+                    "see: ddhcpctl config log", "conflict",
+                )  # fmt: skip
+            return make(shared)
+
+        def report(edit: Edit) -> Deferred[Answer]:
+            if not counts_clients:
+                return confirm(edit)
+            return both(self._count_clients(edit), confirm(edit)).map(lambda x: x[1] | {"clients_affected": x[0]})
 
         def confirm(edit: Edit) -> Deferred[Answer]:
             changed = change_log.difference_of(edit.before, edit.changes)
@@ -78,8 +101,14 @@ class ConfigCommands:
                 return settled(difference | {"version": edit.before.version})
             return self._poll(timeout_s).map(lambda nodes: difference | self._outcome(edit) | nodes)
 
-        edited = self.manager.edit(make, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
-        return edited.map_error(_as_request_error).chain(confirm)
+        edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
+        return edited.map_error(_as_request_error).chain(report)
+
+    def _count_clients(self, edit: Edit) -> Deferred[int]:
+        if edit.configurations is None or not may_take_addresses(edit.changes):
+            return settled(0)
+        links = [IPv4Network(each.network) for each in self._node.client_networks()]
+        return AffectedClients(*edit.configurations, links, self._leases, self.manager.runtime.background).count()
 
     def _outcome(self, edit: Edit) -> Answer:
         shared = self.manager.shared
@@ -106,24 +135,82 @@ class ConfigCommands:
 
     def apply(self, arguments: Arguments) -> Deferred[Answer]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
-        toml, source = (
-            string_argument(arguments, "toml", MAX_REQUEST),
-            string_argument(arguments, "source", _MAX_SOURCE) or "input",
-        )
-        prune = bool_argument(arguments, "prune")
-        details: Answer = {}
-        inactive: set[str] = set()
+        prune, kept = bool_argument(arguments, "prune"), set[str]()
 
-        def make(shared: RecordMap) -> Changes:
-            parsed = document.read(toml, source, self.manager.accepts)
-            inactive.update(parsed.inactive)
-            if not parsed.values and not prune:
-                raise RequestError(f"{source} contains no DHCP policy; to remove everything, apply it with --prune")
-            changes = edits.replace_all(shared.values, parsed.values, prune=prune)
-            details.update(ignored=parsed.ignored, kept=len(shared.values.keys() - changes.keys()))
+        def combine(current: Values, wanted: Values) -> Changes:
+            changes = edits.replace_all(current, wanted, prune=prune)
+            kept.update(key for key in current.keys() - changes.keys() if not key.startswith(ORDER))
             return changes
 
-        return self.change(make, arguments, CONFIRM_BULK_S, inactive.__contains__).map(lambda answer: answer | details)
+        refusal = "" if prune else "contains no DHCP policy; to remove everything, apply it with --prune"
+        return self._upload(arguments, combine, refusal).map(lambda answer: answer | {"kept": len(kept)})
+
+    def merge(self, arguments: Arguments) -> Deferred[Answer]:
+        """Add the DHCP policy of a TOML file to the shared configuration, and remove nothing."""
+        return self._upload(arguments, edits.merge, "contains no DHCP policy")
+
+    def _upload(
+        self, arguments: Arguments, combine: Callable[[Values, Values], Changes], if_empty: str
+    ) -> Deferred[Answer]:
+        """Apply what ``combine`` makes of the current entries and a document's. ``if_empty``: why it must have any."""
+        toml = string_argument(arguments, "toml", MAX_REQUEST)
+        source = string_argument(arguments, "source", _MAX_SOURCE) or "input"
+        parsed: document.Document | None = None
+
+        def make(shared: RecordMap) -> Changes:
+            nonlocal parsed
+
+            def fits(values: Values) -> bool:
+                if combine is edits.merge:
+                    return True  # a fragment is judged with the rest, by the edit
+                result = {**self.manager.consistent_values(shared), **combine(shared.values, values)}
+                return self.manager.accepts({key: value for key, value in result.items() if value is not None})
+
+            try:
+                parsed = document.read(toml, source, fits)
+            except SettingsError as error:
+                rows = [_problem_row(source, line) for line in error.lines]
+                raise RequestError("; ".join(error.lines), problems=rows) from None
+            if not parsed.values and if_empty:
+                raise RequestError(f"{source} {if_empty}")
+            return combine(shared.values, parsed.values)
+
+        def with_line(error: Exception) -> Exception:
+            if parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
+                line = parsed.lines.get(str(error).partition(": ")[0].removeprefix(IPV6))
+                error.problems = [{"line": line, "message": str(error)}]
+            return error
+
+        def is_inactive(key: str) -> bool:
+            return parsed is not None and key in parsed.inactive
+
+        changed = self.change(make, arguments, CONFIRM_BULK_S, is_inactive, counts_clients=True)
+        return changed.map_error(with_line).map(lambda answer: answer | {"ignored": parsed and parsed.ignored})
+
+    def remove(self, arguments: Arguments) -> Deferred[Answer]:
+        """Remove subnets and classes, each named as in "subnet 10.0.5.0/24" or "class phones"."""
+        subjects, local = arguments.get("keys"), self.manager.effective.local
+        if not isinstance(subjects, list) or not 0 < len(subjects) <= MAX_LISTED:
+            raise RequestError(f'"keys" must list 1 to {MAX_LISTED} entries, such as "subnet 10.0.5.0/24"')
+
+        def key_of(shared: RecordMap, subject: str) -> str:
+            if (key := edits.table_named(shared.values, subject)) is not None:
+                return key
+            if edits.table_named(document.values_of(local), subject) is not None:
+                raise RequestError(f"{subject} is in this node's own file; remove it there and reload", "conflict")
+            raise RequestError(f"{excerpt(subject)} is not shared; see: ddhcpctl config show", "not-found")
+
+        def make(shared: RecordMap) -> Changes:
+            keys = [key_of(shared, str(each)) for each in subjects]
+            return edits.remove_tables(shared.values, keys, prune=bool_argument(arguments, "prune"))
+
+        def with_cure(error: Exception) -> Exception:
+            is_in_use = isinstance(error, RequestError) and re.match(
+                f"this would break ({'|'.join(_HOSTS)})", str(error)
+            )
+            return RequestError(f"{error}. --prune removes the subnet's reservations too") if is_in_use else error
+
+        return self.change(make, arguments, CONFIRM_BULK_S, counts_clients=True).map_error(with_cure)
 
     def set_values(self, arguments: Arguments) -> Deferred[Answer]:
         """Change global settings or options by name; null restores the default."""
@@ -135,7 +222,7 @@ class ConfigCommands:
             found = overrides_of(self.manager.effective.settings, edits.set_values(values))
             return answer | {"overrides": [each._asdict() for each in islice(found, MAX_LISTED)]}
 
-        return self.change(lambda shared: edits.set_values(values), arguments).map(with_overrides)
+        return self.change(lambda shared: edits.set_values(values), arguments, counts_clients=True).map(with_overrides)
 
     def log(self, arguments: Arguments) -> Deferred[Answer]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
@@ -157,11 +244,11 @@ class ConfigCommands:
         def make(shared: RecordMap) -> Changes:
             return edits.restore(shared.values, self.manager.consistent_values(change_log.state_after(shared, version)))
 
-        return self.change(make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True)
+        return self.change(make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True)
 
     def rollback(self, arguments: Arguments) -> Deferred[Answer]:
         """Undo the most recent configuration change."""
-        return self.change(edits.rollback, arguments, CONFIRM_BULK_S)
+        return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True)
 
     def resolve(self, arguments: Arguments) -> Deferred[Answer]:
         """Clear the shared configuration's edit conflicts, keeping the values that are in force."""
@@ -266,7 +353,9 @@ class ConfigCommands:
                     f"{name.replace('_', '-')} of {network} is set in this node's own configuration, which takes "
                     "precedence; remove it there and reload", "conflict",
                 )  # fmt: skip
-        return self.change(lambda shared: edits.set_subnet(shared.values, network, given), arguments)
+        return self.change(
+            lambda shared: edits.set_subnet(shared.values, network, given), arguments, counts_clients=True
+        )
 
 
 def _subnet(settings: Settings, network: IPv4Network | IPv6Network) -> Mapping[str, Any]:
@@ -305,6 +394,11 @@ def _ranges(key: str, value: str | None) -> list[tuple[int, int]]:
     if subject.partition(" ")[0] in (dhcp.SUBNET.name, dhcp.CLASS.name):
         found = (entries.try_parse(key, value) or {}).get(dhcp.SUBNET_RANGES.name)
     return [(int(each.first), int(each.last)) for each in found or ()]
+
+
+def _problem_row(source: str, text: str) -> Answer:
+    found = re.fullmatch(f"{re.escape(source)}(?::([0-9]+))?: (.*)", text)
+    return {"line": int(found[1]) if found and found[1] else None, "message": found[2] if found else text}
 
 
 def _as_request_error(error: Exception) -> Exception:

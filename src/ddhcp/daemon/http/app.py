@@ -105,6 +105,8 @@ def _json(value: Mapping[str, Any], status: int = 200) -> Response:
 
 async def _on_error(report: Callable[[Exception], None], request: Request, error: Exception) -> Response:
     match error:
+        case RequestError() if error.problems:
+            return error_response(_STATUS_CODES[error.kind], error.kind, str(error), problems=error.problems)
         case ValueError():
             kind = error.kind if isinstance(error, RequestError) else "conflict"
             return error_response(_STATUS_CODES[kind], kind, str(error))

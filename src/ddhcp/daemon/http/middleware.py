@@ -42,9 +42,11 @@ HEADERS = (
 )
 
 
-def error_response(status: int, kind: str, text: str, headers: dict[str, str] | None = None) -> JSONResponse:
+def error_response(
+    status: int, kind: str, text: str, headers: dict[str, str] | None = None, **details: object
+) -> JSONResponse:
     """Build a response in the API's error format."""
-    return JSONResponse({"error": {"kind": kind, "text": text}}, status, headers)
+    return JSONResponse({"error": {"kind": kind, "text": text, **details}}, status, headers)
 
 
 def host_is_known(host: str, names: Collection[str]) -> bool:

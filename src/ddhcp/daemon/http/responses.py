@@ -54,7 +54,13 @@ _BINDING6 = {"address": _LEASED6, "type": string(enum=["address", "prefix"]), **
 _USAGE = _counts("size", "used", "free", "free_here")
 OPTION_CODE = integer("DHCP option code", minimum=1, maximum=MAX_OPTION_CODE)
 
-ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readable message")))
+ERROR = record(
+    "Error",
+    error=with_optional(
+        record(kind=_IDENTIFIER, text=string("Human-readable message")),
+        problems=array(record(line=nullable(unsigned()), message=string()), "The errors of a configuration document"),
+    ),
+)
 
 PROBLEM = record(
     "Problem",
@@ -385,8 +391,11 @@ _OUTCOME = {  # absent after a dry run
         confirmed=array(record(**_NODE_RESULT)), unconfirmed=array(record(**_NODE_RESULT, why=_IDENTIFIER))
     ),
 }
-_RANGES_WARNING = string("Why new addresses may be unusable for now")
-CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, warning=_RANGES_WARNING)
+_CONSEQUENCES = {
+    "warning": string("Why new addresses may be unusable for now"),
+    "clients_affected": unsigned("Running leases whose address the change takes away"),
+}
+CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, **_CONSEQUENCES)
 _LABELLED = unsigned("Changed labels that are not part of a reservation, and so not among the changes")
 IMPORTED = with_optional(
     record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
@@ -410,7 +419,7 @@ CONFIG = response(toml=string(), version=unsigned(), local_only=unsigned("Omitte
 CONFIG_APPLIED = with_optional(
     _DIFFERENCE,
     **_OUTCOME,
-    warning=_RANGES_WARNING,
+    **_CONSEQUENCES,
     ignored=array(string(), "Local settings, which are never shared"),
     kept=unsigned("Entries kept although the document omits them"),
 )

@@ -11,14 +11,14 @@ from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
 from ..shared_config import labels
 from . import responses, spreadsheets
 from .endpoint import Endpoint
-from .json_schema import boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
+from .json_schema import array, boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
 from .queries import FAMILIES, Queries
 
 PREFIX = "/api/v1"
 EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
 CONFIG = "/config"
 HOSTS_CSV = "/hosts.csv"
-UPLOADS = frozenset({("PUT", CONFIG), ("POST", HOSTS_CSV)})  # take larger bodies
+UPLOADS = frozenset({("PUT", CONFIG), ("POST", f"{CONFIG}/merge"), ("POST", HOSTS_CSV)})  # take larger bodies
 MAX_SKIPPED = 65536  # a sorted client list keeps all skipped rows in memory
 MAX_BLOCKS = 1 << 32
 
@@ -35,6 +35,8 @@ _NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
 _SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
 _LEASE_TIME = {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'}
 _NO_OTHER_KEYS = {"additionalProperties": False}
+_EDIT = {"base_version": unsigned("Refuse the change unless this is the current version")}
+_SOURCE = string("File name for error messages")
 
 ENDPOINTS = (
     Endpoint("GET", "/status", Queries.status, "Get the node's state and health", responses.STATUS),
@@ -172,7 +174,7 @@ ENDPOINTS = (
     Endpoint(
         "PATCH", "/subnets/{network}", "set-subnet", "Add or change a subnet on all nodes; an empty value is a reset",
         responses.CHANGE, _NETWORK, errors=(409,),
-        body=with_optional(record(), **responses.SUBNET_LISTS, lease_time=_LEASE_TIME) | _NO_OTHER_KEYS,
+        body=with_optional(record(), **responses.SUBNET_LISTS, lease_time=_LEASE_TIME, **_EDIT) | _NO_OTHER_KEYS,
     ),
     Endpoint(
         "GET", CONFIG, "config-show", "Get the shared configuration", responses.CONFIG,
@@ -182,17 +184,32 @@ ENDPOINTS = (
         "PUT", CONFIG, "config-apply", "Apply a configuration on all nodes", responses.CONFIG_APPLIED, errors=(409,),
         body=with_optional(
             record(toml=string()),
-            source=string("File name for error messages"),
-            prune=boolean("Remove all reservations and denied devices if the document has none"),
+            source=_SOURCE,
+            prune=boolean("Remove all subnets, reservations and denied devices if the document has none"),
+            **_EDIT,
         ) | _NO_OTHER_KEYS,
     ),
     Endpoint(
+        "POST", f"{CONFIG}/merge", "config-merge", "Add a fragment to the configuration", responses.CONFIG_APPLIED,
+        body=with_optional(record(toml=string()), source=_SOURCE, **_EDIT) | _NO_OTHER_KEYS, errors=(409,),
+    ),
+    Endpoint(
+        "POST", f"{CONFIG}/remove", "config-remove", "Remove subnets or classes on all nodes", responses.CHANGE,
+        body=with_optional(
+            record(keys=array(string('"subnet NETWORK" or "class NAME"'))),
+            prune=boolean("Also remove the reservations in the subnets"),
+            **_EDIT,
+        ) | _NO_OTHER_KEYS,
+        errors=(404, 409),
+    ),
+    Endpoint(
         "POST", f"{CONFIG}/rollback", "config-rollback", "Restore the previous shared configuration", responses.CHANGE,
-        body=record() | _NO_OTHER_KEYS, errors=(404, 409),
+        body=with_optional(record(), **_EDIT) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint(
         "PATCH", CONFIG, "config-set", "Change global settings on all nodes", responses.CHANGE, errors=(409,),
-        body=record(values=mapping("By name; null restores the default")) | _NO_OTHER_KEYS,
+        body=with_optional(record(values=mapping("By name; null restores the default")), **_EDIT)
+        | _NO_OTHER_KEYS,
     ),
     Endpoint(
         "GET", f"{CONFIG}/log", "config-log", "List the changes of the shared configuration", responses.CHANGE_LOG,
@@ -200,7 +217,7 @@ ENDPOINTS = (
     ),
     Endpoint(
         "POST", f"{CONFIG}/restore", "config-restore", "Return to the state after a recorded change", responses.CHANGE,
-        body=record(version=unsigned()) | _NO_OTHER_KEYS, errors=(404, 409),
+        body=with_optional(record(version=unsigned()), **_EDIT) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint("POST", "/drain", "drain", "Flush leases to replicas, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),

@@ -11,6 +11,7 @@ from typing import Any
 from ...console.errors import StartError
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
+from ...settings.line_numbers import Place, line_of
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
@@ -29,12 +30,14 @@ _LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key)  # s
 class Document:
     """The part of a configuration file that nodes share, and the names of the local settings that were left out.
 
-    ``inactive``: the keys that a backup marks as not in force on the node that wrote it.
+    ``inactive``: the keys that a backup marks as not in force on the node that wrote it. ``lines``: where the
+    settings, subnets, classes and reservations begin, by key.
     """
 
     values: Values
     ignored: list[str]
     inactive: frozenset[str]
+    lines: Mapping[str, int | None]
 
 
 def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda values: False) -> Document:
@@ -71,7 +74,9 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     except StartError:
         if not fits_node({key: value for key, value in values.items() if key not in inactive}):
             raise
-    return Document(values, ignored, inactive)
+    places: dict[str, Place] = {key: setting.place for key, setting in SCALARS.items()}
+    places |= {table_key(table, each): each.place for table in TABLES.values() for each in settings.all_of(table)[::-1]}
+    return Document(values, ignored, inactive, {key: line_of(settings.lines, place) for key, place in places.items()})
 
 
 def values_of(settings: Settings) -> Values:

@@ -2,27 +2,33 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any
 
 from ...dhcp import OPTIONS
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
-from ...settings import dhcp, schema
+from ...settings import Entries, dhcp, schema
 from ...settings.families import names_domain
 from ...settings.options import code_of, is_option
 from ...settings.options6 import DNS_SERVERS, code6_of, option6_key
 from ...settings.value_types import did_you_mean, excerpt
 from . import dual_stack
-from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, option_key, try_parse, unused_key
-from .records import IPV6, Changes, RecordMap, Values
+from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, TABLES, keys_of, option_key, try_parse, unused_key
+from .records import IPV6, ORDER, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
 Network = IPv4Network | IPv6Network
 _SERVED = frozenset(each.name for each in (dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
+
+_ORDERED = (dhcp.SUBNET, dhcp.CLASS)
+_SUBNETS = (f"{dhcp.SUBNET.name} ", ORDER + dhcp.SUBNET.name)
+_POOLS = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)  # say which addresses to lease where there is no subnet
 
 # Subnet fields of the API: the key in [[subnet]], and the option that can say the same.
 SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
@@ -57,12 +63,85 @@ class HostEdit:
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     """Replace the shared configuration with that of a file.
 
-    Reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
+    Subnets, reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
     ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
     """
-    lists = () if prune else ((RESERVATION, IPV6 + RESERVATION), (DENY,))
-    kept = [prefix for each in lists if not any(key.startswith(each) for key in wanted) for prefix in each]
-    return {**{key: None for key in current if not key.startswith((*kept, schema.HISTORY.key))}, **wanted}
+
+    def lacks(prefixes: tuple[str, ...]) -> bool:
+        return not prune and not any(key.removeprefix(IPV6).startswith(prefixes) for key in wanted)
+
+    kept = [prefix for each in (_SUBNETS, (RESERVATION,), (DENY,)) if lacks(each) for prefix in each]
+    kept += [*(_POOLS if lacks((*_SUBNETS, *_POOLS)) else ()), schema.HISTORY.key]
+    return {**{key: None for key in current if not key.removeprefix(IPV6).startswith(tuple(kept))}, **wanted}
+
+
+def merge(current: Values, fragment: Values) -> Changes:
+    """Add the entries of a file. A subnet, class or reservation keeps the fields and options that the file omits."""
+    given = {key: value for key, value in dual_stack.join_text(fragment).items() if not key.startswith(ORDER)}
+    parts = (part for key in given for part in (key, IPV6 + key))
+    old = dual_stack.join_text({key: current[key] for key in parts if try_parse(key, current.get(key))})
+    for key in given.keys() & old.keys():
+        if key.partition(" ")[0] in TABLES:
+            given[key] = json.dumps(_merged_fields(json.loads(old[key]), json.loads(given[key])))
+    changes = dual_stack.split(given)
+    for table in _ORDERED:
+        if added := [key for key in keys_of(table, fragment) if key not in current]:
+            changes |= _order(table, [*keys_of(table, current), *added])
+    return changes
+
+
+def _merged_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
+    fields = {**old, **new}
+    is_ipv6 = ":" in str(new.get(dhcp.SUBNET_NETWORK.name, ""))
+    for name in old.keys() & new.keys() & {dhcp.OWN_OPTIONS.name, dhcp.OWN_OPTIONS6.name}:
+        identify = partial(_option_identity, is_ipv6=is_ipv6 or name == dhcp.OWN_OPTIONS6.name)
+        replaced = set(map(identify, new[name]))
+        fields[name] = {option: each for option, each in old[name].items() if identify(option) not in replaced}
+        fields[name] |= new[name]
+    return fields
+
+
+def _option_identity(option: str, *, is_ipv6: bool) -> int | str:
+    """Return what the spellings of one option have in common."""
+    if not is_ipv6:
+        return code_of(option)
+    return "domain" if names_domain(option) else code6_of(option)
+
+
+def _order(table: Entries, keys: list[str]) -> dict[str, str | None]:
+    return {ORDER + table.name: None if keys == sorted(keys) else json.dumps(keys)}
+
+
+def table_named(values: Values, subject: str) -> str | None:
+    """Return the key for "subnet NETWORK", "subnet NAME" or "class NAME", if there is such an entry."""
+    kind, _, name = subject.strip().partition(" ")
+    table, name = next((each for each in _ORDERED if each.name == kind), None), name.strip()
+    if table is None or not name:
+        raise ValueError(f'{excerpt(subject)} cannot be removed; write "subnet NETWORK" or "class NAME"')
+    keys = keys_of(table, values)
+    if table is dhcp.SUBNET:
+        with contextlib.suppress(ValueError):
+            name = str(dhcp.ANY_NETWORK.parse(name))
+    if f"{kind} {name}" in keys:
+        return f"{kind} {name}"
+    return next((key for key in keys if (try_parse(key, values[key]) or {}).get(dhcp.NAME.name) == name), None)
+
+
+def remove_tables(current: Values, keys: Sequence[str], *, prune: bool) -> Changes:
+    """Remove subnets and classes by their keys; with ``prune``, also the addresses reserved in those subnets."""
+    whole: dict[str, str | None] = dict.fromkeys(keys)
+    tables = [try_parse(key, current[key]) or {} for key in keys]
+    networks = [each[dhcp.SUBNET_NETWORK.name] for each in tables if dhcp.SUBNET_NETWORK.name in each]
+    for key, value in reservations(current).items() if prune else ():
+        reserved = _reserved(try_parse(key, value) or {})
+        others = [x for x in reserved if isinstance(x, IPv6Network) or not any(x in each for each in networks)]
+        if others != reserved:
+            whole[key] = json.dumps(_with_reserved(json.loads(value), others)) if others else None
+    changes = dual_stack.split(whole)
+    for table in _ORDERED:
+        if ORDER + table.name in current:
+            changes |= _order(table, [key for key in keys_of(table, current) if key not in keys])
+    return changes
 
 
 def restore(current: Values, past: Values) -> Changes:

@@ -38,6 +38,7 @@ class Edit:
     before: RecordMap
     changes: Changes
     is_partial: bool = False  # of a merge: some records were refused, and may be acceptable later
+    configurations: tuple[Effective, Effective] | None = None  # before and after an edit that changes something
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +197,7 @@ class ConfigManager:
             _require_valid(current, effective, changes, may_be_inactive)
             if not dry_run and (error := self._save(effective.shared)):
                 raise NotEditable(f"nothing was changed: {error}")
-            return _Outcome(Edit(before, changes), None if dry_run else effective)
+            return _Outcome(Edit(before, changes, configurations=(current, effective)), None if dry_run else effective)
 
         return self._submit(work)
 

@@ -1,0 +1,74 @@
+"""``ddhcpctl config edit``: changes the shared configuration in the user's editor."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from .change_report import print_lines
+from .config_commands import ask, change, is_interactive, preview, read_toml
+from .connection import CtlError
+from .daemon_client import Daemon, Object
+
+_HEADER = "# The shared configuration of all nodes. What you delete here is removed.\n# An empty file cancels.\n\n"
+
+
+def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Let the user edit the shared configuration, and apply it unless another change came first."""
+    current = daemon.ask("config-show")
+    original = _HEADER + current["toml"]
+    descriptor, name = tempfile.mkstemp(prefix="ddhcp-", suffix=".toml")
+    with open(descriptor, "w", encoding="utf-8") as file:
+        file.write(original)
+    path = Path(name)
+    try:
+        reply = _edit_and_apply(daemon, options, path, current["version"])
+    except (CtlError, KeyboardInterrupt) as error:
+        if path.exists() and path.read_bytes().strip() not in (b"", original.strip().encode()):
+            raise CtlError(f"{str(error) or 'interrupted'}\nddhcpctl: your edit is kept in {path}") from None
+        path.unlink(missing_ok=True)
+        raise
+    path.unlink()
+    return reply
+
+
+def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, version: int) -> Object:
+    while True:
+        _run_editor(path)
+        toml = read_toml(str(path))
+        if all(not line.strip() or line.lstrip().startswith("#") for line in toml.splitlines()):
+            raise CtlError("the file is empty; nothing was changed")
+        request = {"toml": toml, "source": str(path), "prune": True, "base_version": version}
+        if not is_interactive(options):
+            return change(daemon, options, "config-apply", is_previewed=False, **request)
+        try:
+            planned = preview(daemon, "config-apply", **request)
+        except CtlError as error:
+            if daemon.ask("status")["config"]["version"] != version:
+                raise
+            print(f"ddhcpctl: {error}", file=sys.stderr)
+            answer = "e" if ask("Edit again? [Y/n]") in ("", "y") else "n"
+        else:
+            if not planned["changes"]:
+                return planned
+            answer = ask("Apply on all nodes? [y/N, e to edit again]")
+        if answer == "y":
+            return change(daemon, options, "config-apply", is_previewed=True, **request)
+        if answer != "e":
+            raise CtlError("cancelled; nothing was changed")
+        print_lines("")
+
+
+def _run_editor(path: Path) -> None:
+    """Run the editor through the shell, as git and crontab do, so that its variable may have arguments."""
+    installed = next(filter(shutil.which, ("editor", "nano", "vi")), None)
+    editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or installed
+    if editor is None:
+        raise CtlError("there is no editor; name one in the variable EDITOR")
+    if status := subprocess.run(["/bin/sh", "-c", f'{editor} "$1"', "sh", str(path)], check=False).returncode:
+        raise CtlError(f"the editor ({editor}) ended with status {status}; nothing was changed")

@@ -1,0 +1,124 @@
+"""Counts the running leases whose address a change of the shared configuration takes away."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+from ipaddress import IPv4Network, ip_network
+from typing import Any, Final
+
+from ...core.policy import Network, Reservation
+from ...core.state.address_plan import AddressPlan
+from ...primitives.identifiers import Address
+from ...settings import dhcp, schema
+from ..runtime.deferred import Deferred, both, settled
+from ..shared_config.entries import DENY, TABLES
+from ..shared_config.overlay import Effective
+from ..shared_config.records import IPV6
+from .arguments import Answer, Arguments
+
+ROWS_PER_STEP: Final = 250  # about 2 ms of the main loop
+_DECIDING_KEYS: Final = (DENY, schema.NETWORK_SETTING.key, dhcp.RANGES.key, *(f"{name} " for name in TABLES))
+
+Row = Mapping[str, Any]
+ListLeases = Callable[[Arguments], Answer | Deferred[Answer]]
+Background = Callable[[Callable[[], Any]], Deferred[Any]]
+
+
+def may_take_addresses(keys: Iterable[str]) -> bool:
+    """Return whether any of these entries of the shared configuration decides who gets which address."""
+    return any(key.removeprefix(IPV6).startswith(_DECIDING_KEYS) for key in keys)
+
+
+class _Entitlement:
+    """What one configuration says about the holder of a lease. ``links``: the networks of the client links."""
+
+    def __init__(self, effective: Effective, links: Sequence[IPv4Network]) -> None:
+        self._effective = effective
+        self._links = links
+
+    @cached_property
+    def _plan(self) -> AddressPlan:
+        settings, config = self._effective.settings, self._effective.config
+        policy = config.policy
+        if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
+            return AddressPlan(config.pool, replace(policy, serves_prefix=False))
+        taken = [each.network for each in policy.subnets]
+        taken += [Network(config.pool.prefix, config.pool.prefix_len)] if policy.serves_prefix else []
+        links = [Network(Address(int(each.network_address)), each.prefixlen) for each in self._links]
+        implied = [each for each in links if not any(each.prefix in x or x.prefix in each for x in taken)]
+        return AddressPlan(config.pool, policy, tuple(implied) if policy.serves_links or policy.ranges else ())
+
+    def classes(self, row: Row) -> frozenset[str] | None:
+        """Return the classes that may have the lease's address, empty for all; None if its client may not."""
+        plan, policy = self._plan, self._effective.config.policy
+        mac, address = bytes.fromhex((row["mac"] or "").replace(":", "")), self._address(row)
+        hosts = policy.hosts.with_mac(mac)
+        scope = None if address is None else plan.scope_at(address)
+        if address is None or scope is None or mac in policy.denied or any(host.deny for host in hosts):
+            return None
+        if (reservation := plan.reservation(address)) is not None:
+            return frozenset() if _is_for(reservation, mac, row) else None
+        has_other = any(x.address and plan.network_at(x.address) == plan.network_at(address) for x in hosts)
+        return None if has_other or not plan.is_dynamic(address) else frozenset(plan.scopes[scope].only)
+
+    def _address(self, row: Row) -> Address | None:
+        leased, slots = ip_network(row["address"]), self._plan.slots
+        if leased.version == 4:
+            return Address(int(leased.network_address))
+        return None if slots is None else slots.slot_of(int(leased.network_address), leased.prefixlen)
+
+
+def _is_for(reservation: Reservation, mac: bytes, row: Row) -> bool:
+    if bytes.fromhex(row.get("duid", "").replace(":", "")) in reservation.duids:
+        return True
+    return reservation.recognises(b"\0" + bytes.fromhex(row.get("client_id") or ""), mac)
+
+
+class AffectedClients:
+    """Compares the leases of all nodes with the configurations ``before`` and ``after`` a change.
+
+    A lease does not record its client's classes, so an address that becomes restricted to other classes counts as lost.
+    """
+
+    def __init__(
+        self, before: Effective, after: Effective, links: Sequence[IPv4Network], leases: ListLeases,
+        background: Background,
+    ) -> None:  # fmt: skip
+        self._before, self._after = _Entitlement(before, links), _Entitlement(after, links)
+        self._families = (4, 6) if before.config.policy.subnets6 else (4,)
+        self._leases = leases
+        self._background = background
+
+    def count(self) -> Deferred[int]:
+        """Return the number of leases that could be renewed before the change, and cannot after it."""
+        total: Deferred[int] = settled(0)
+        for family in self._families:
+            counted: Deferred[int] = Deferred()
+            self._count_from(family, None, 0, counted)
+            total = both(total, counted).map(sum)
+        return total
+
+    def _count_from(self, family: int, after: object, so_far: int, result: Deferred[int]) -> None:
+        """Judge one page in a thread, which lets the loop serve clients between pages."""
+
+        def judge(page: Mapping[str, Any]) -> Deferred[tuple[int, object]]:
+            return self._background(lambda: (so_far + sum(map(self._is_lost, page["leases"])), page["next"]))
+
+        def proceed(outcome: tuple[int, object] | Exception) -> None:
+            if isinstance(outcome, Exception):
+                result.settle(outcome)
+            elif outcome[1] is None:
+                result.settle(outcome[0])
+            else:
+                self._count_from(family, outcome[1], outcome[0], result)
+
+        page = self._leases({"everywhere": True, "family": family, "after": after, "limit": ROWS_PER_STEP})
+        (page.chain(judge) if isinstance(page, Deferred) else judge(page)).then(proceed)
+
+    def _is_lost(self, row: Row) -> bool:
+        if row["state"] != "leased" or (before := self._before.classes(row)) is None:
+            return False
+        after = self._after.classes(row)
+        return after is None or (bool(after) and not (before and before <= after))
