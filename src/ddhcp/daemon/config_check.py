@@ -16,11 +16,13 @@ from ..core.clients.subnets.network_options import replaced_options
 from ..core.events import ClientLinkUp
 from ..core.views import NetworkView
 from ..dhcp import option_name
-from ..settings import Settings, dhcp, locate_problems, names, schema, with_error_source
+from ..settings import Settings, dhcp, load, locate_problems, names, schema, with_error_source
 from ..settings.config_warnings import config_warnings
 from ..settings.families import networks6
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
+from ..store.location import service_store
+from .cli import default_store_path
 from .core_config import hook_command, key_source, network_mismatches, network_warnings, node_config, pool_network
 from .http.access import READ_ACCESS_HINT, is_private, load_tls
 from .http.service import require_libraries
@@ -31,33 +33,58 @@ from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface
 from .names.config import names_config
 from .process.privileges import find_identity
+from .process.service_user import Service, acting_as, service_of
+from .shared_config.manager import is_sharing_enabled
+from .shared_config.overlay import overlay
+from .shared_config.storage import ConfigFile
 
 
-def check(settings: Settings) -> list[str]:
-    """Return configuration warnings.
+def check(local: Settings) -> list[str]:
+    """Return configuration warnings, with the shared configuration that the daemon would load.
 
     Raises :class:`~.errors.SettingsError` with all errors that would prevent startup.
     """
-    clients, warnings = _check_interfaces(settings)
-    errors: list[str] = []
-    for make in _startup_steps(settings, clients):
+    service, (clients, _) = service_of(local.file), _check_interfaces(local)
+    errors = _errors_of(_startup_steps(local, clients))
+    access_errors = _errors_of(_access_steps(local))  # also loads the modules that the service's user may not read
+    if service is not None and service.identity is not None:
+        with acting_as(service.identity):
+            access_errors = _errors_of([partial(load, Path(local.file)), *_access_steps(local)])
+        access_errors = [f"as user {service.identity.user}: {line}" for line in access_errors]
+    if errors or access_errors:
+        raise SettingsError([*access_errors, *errors])
+    settings, warnings = _with_shared(local, service, clients)
+    clients, about_interfaces = _check_interfaces(settings)
+    warnings += [*config_warnings(settings), *about_interfaces, *_mismatch_warnings(settings, clients)]
+    warnings += [*_missing_options(settings), *_http_access_warnings(settings), *_unwritable_paths(settings)]
+    return locate_problems(settings, warnings)
+
+
+def _errors_of(steps: Iterable[Callable[[], object]]) -> list[str]:
+    errors = []
+    for step in steps:
         try:
-            make()
+            step()
         except StartError as error:
             errors += str(error).splitlines()
-    if errors:
-        raise SettingsError(errors)
-    warnings += _mismatch_warnings(settings, clients)
-    return locate_problems(
-        settings,
-        [
-            *config_warnings(settings),
-            *warnings,
-            *_missing_options(settings),
-            *_http_access_warnings(settings),
-            *_unwritable_paths(settings),
-        ],
-    )
+    return errors
+
+
+def _with_shared(local: Settings, service: Service | None, clients: list[Interface]) -> tuple[Settings, list[Problem]]:
+    """Return the settings together with the stored shared configuration, and what of that would not be in force."""
+    path = str(service_store(service.name)) if service is not None else local[schema.STORE_PATH]
+    if path == "memory" or not is_sharing_enabled(local):
+        return local, []
+    try:
+        shared = ConfigFile(Path(path) if path else default_store_path(local[schema.SERVER_INTERFACE])).peek()
+    except (FileNotFoundError, NotADirectoryError):
+        return local, []
+    except (OSError, ValueError) as error:
+        cause = f"{error.strerror}; run this as root" if isinstance(error, OSError) else "it is corrupt"
+        return local, [Problem(f"checked without the shared configuration ({cause})")]
+    effective = overlay(local, shared, lambda each: node_config(each, pool_network(each, clients), clients))
+    inactive = sorted({**effective.rejected, **effective.overridden}.items())
+    return effective.settings, [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
 
 
 def client_networks(settings: Settings) -> list[NetworkView]:
@@ -76,24 +103,28 @@ def client_networks(settings: Settings) -> list[NetworkView]:
     return node.client_networks()
 
 
-def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
-    """Yield the startup steps that ``--check-config`` tries; each raises StartError on failure."""
+def _access_steps(settings: Settings) -> Iterable[Callable[[], object]]:
+    """Yield the startup steps that open the hook, keys, tokens and certificates; each raises StartError on failure."""
     yield lambda: hook_command(settings)
     yield lambda: names_config(settings)
     if (keys := key_source(settings)) is not None:
         yield keys
-    yield lambda: node_config(settings, pool_network(settings, clients), clients)
-    user, group = settings[schema.USER], settings[schema.GROUP]
-    to_blame = schema.GROUP if user is None else schema.USER
-    yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
     for setting in (schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE):
         if (token := settings[setting]) is not None:
             yield partial(with_error_source, settings, setting, partial(read_tokens, token))
     yield lambda: with_error_source(settings, schema.HTTP_CERT_FILE, lambda: load_tls(settings))
-    if settings[schema.HTTP_LISTEN] is not None:
-        yield lambda: with_error_source(settings, schema.HTTP_LISTEN, require_libraries)
     if settings[schema.REGISTRY_ENDPOINTS]:
         yield lambda: _etcd(settings)
+
+
+def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
+    """Yield the other startup steps that ``--check-config`` tries."""
+    yield lambda: node_config(settings, pool_network(settings, clients), clients)
+    user, group = settings[schema.USER], settings[schema.GROUP]
+    to_blame = schema.GROUP if user is None else schema.USER
+    yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
+    if settings[schema.HTTP_LISTEN] is not None:
+        yield lambda: with_error_source(settings, schema.HTTP_LISTEN, require_libraries)
     if (log := settings[schema.LOG_FILE]) is not None:
         yield lambda: with_error_source(settings, schema.LOG_FILE, lambda: _require_directory(Path(log)))
 

@@ -89,7 +89,7 @@ class ConfigManager:
     @property
     def is_enabled(self) -> bool:
         """Whether this node takes part in the configuration shared by all nodes."""
-        return _is_sharing_enabled(self.effective.local)
+        return is_sharing_enabled(self.effective.local)
 
     @property
     def has_key(self) -> bool:
@@ -232,11 +232,11 @@ class ConfigManager:
         self._hosts = before, after
         if self._own is None or self._own.settings is not current.local:
             self._own = OwnHosts(current.local)
-        found = amended(current, before, after, self._own, self._build) if _is_sharing_enabled(current.local) else None
+        found = amended(current, before, after, self._own, self._build) if is_sharing_enabled(current.local) else None
         return found or self._overlay(current.local, shared)
 
     def _overlay(self, local: Settings, shared: RecordMap) -> Effective:
-        return replace(overlay(local, shared if _is_sharing_enabled(local) else EMPTY, self._build), shared=shared)
+        return replace(overlay(local, shared if is_sharing_enabled(local) else EMPTY, self._build), shared=shared)
 
     def _save(self, shared: RecordMap) -> str:
         try:
@@ -314,5 +314,6 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
             raise ValueError(f"{rival}: {address} is taken by {key}" if rival else f"this would break {key}: {reason}")
 
 
-def _is_sharing_enabled(local: Settings) -> bool:
+def is_sharing_enabled(local: Settings) -> bool:
+    """Return whether a node with these settings uses the shared configuration."""
     return local[schema.SHARED_CONFIG] and local[schema.SHARED_RESERVATIONS]

@@ -40,7 +40,7 @@ class ConfigFile:
             return EMPTY
         try:
             try:
-                return EMPTY.merged(map(_within_reach, _replay(self._path.read_bytes())))
+                return self.peek()
             except ValueError:
                 self.set_aside = self._path.replace(f"{self._path}.corrupt")
         except (FileNotFoundError, NotADirectoryError):
@@ -48,6 +48,10 @@ class ConfigFile:
         except OSError as error:
             raise StartError(f"cannot read {self._path}: {error.strerror}; check its owner and mode") from None
         return EMPTY
+
+    def peek(self) -> RecordMap:
+        """Read the file and change nothing, so that a daemon may be using it. Raises OSError or ValueError."""
+        return EMPTY if self._path is None else EMPTY.merged(map(_within_reach, _replay(self._path.read_bytes())))
 
     def save(self, shared: RecordMap) -> None:
         """Store the shared configuration atomically and durably. Raises OSError."""
