@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import tomllib
 from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.setup import first_policy, join_token
+from ddhcp.daemon.setup import first_policy, join_token, local_file
 
 SECRET = b"a key may be any text of 16 bytes or more \xff"
 TOKEN = join_token.encode(SECRET)
@@ -38,3 +39,26 @@ def test_a_token_with_a_lost_or_wrong_character_is_refused() -> None:
 def test_the_default_range(network: str, leased: list[str], expected: str) -> None:
     found = first_policy.default_range(IPv4Network(network), [int(IPv4Address(each)) for each in leased])
     assert str(found) == expected
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '# mine\nhttp.listen = "8067"\n[log]\nlevel = "debug"',
+        '# mine\r\n[http]  # dashboard\r\nlisten = "8067"\r\ncert-file = "/old"\r\n[log]\r\nlevel = "debug"\r\n',
+        '# mine\n[log]\nlevel = "debug"\n[http]\nlisten = "8067"\n',
+    ],
+)
+def test_a_setting_is_added_to_a_file_of_any_layout(text):
+    changed = local_file.with_values(text, {"http.cert-file": "/new", "names.listen": "10.0.0.2:1053"}, "f")
+    assert changed.startswith("# mine")
+    assert tomllib.loads(changed) == {
+        "http": {"listen": "8067", "cert-file": "/new"},
+        "names": {"listen": "10.0.0.2:1053"},
+        "log": {"level": "debug"},
+    }
+
+
+def test_a_file_that_cannot_be_edited_is_refused_with_the_cure():
+    with pytest.raises(StartError, match=r"yourself.*cert-file"):
+        local_file.with_values('http = { listen = "8067" }', {"http.cert-file": "/new"}, "f")

@@ -7,6 +7,7 @@ import os
 import pty
 import re
 import socket
+import ssl
 import subprocess
 import urllib.request
 from collections.abc import Iterator
@@ -130,6 +131,95 @@ def other_site(switch: Switch, tmp_path: Path) -> Iterator[Switch]:
         Path(f"/proc/sys/net/ipv4/conf/{name}/forwarding").write_text("1")
     yield made
     made.close()
+
+
+GUESTS = '[[subnet]]\nnetwork = "192.168.2.0/24"\nranges = "192.168.2.50-192.168.2.59"\nrouters = "192.168.2.1"\n'
+
+
+def problems(host: Host) -> dict[str, str]:
+    return {each["name"]: each["text"] for each in host.json("ddhcpctl status")["problems"]}
+
+
+def serves_vlan(host: Host) -> bool:
+    return "vlan0" in host.json("ddhcpctl status")["client_interfaces"]
+
+
+def test_servers_serve_each_subnet_in_which_they_have_an_address(switch: Switch, other_site: Switch) -> None:
+    first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+    foreign = other_site.host("router", "192.168.2.9")
+    dnsmasq = "dnsmasq --conf-file=/dev/null --port=0 --leasefile-ro --no-ping --dhcp-range=192.168.2.70,192.168.2.79"
+    foreign.run(f"{dnsmasq} --pid-file=/run/dnsmasq.pid")
+    other_site.add_interface(first, "vlan0", "192.168.2.2")
+    other_site.add_interface(second, "vlan0", "192.168.2.3")
+    command = first.json("ddhcp init -c eth0")["join_command"]
+    first.run("ddhcpctl config merge -", given=GUESTS)
+    assert "192.168.2.9" in wait_until(lambda: problems(first).get("interface-held-back"), TIMEOUT_S, "the warning", 1)
+    assert not serves_vlan(first)
+    foreign.run("kill $(cat /run/dnsmasq.pid)")
+    wait_until(partial(serves_vlan, first), TIMEOUT_S, "the service", 1)
+
+    # The first server answers the second's search for foreign servers.
+    joined = second.json(f"{command} -c eth0")
+    assert [(x["network"], x["interfaces"]) for x in joined["further_subnets"]] == [("192.168.2.0/24", ["vlan0"])]
+    guests = clients(2)
+    assert other_site.lease(guests[:1])
+    wait_for_replica(first)
+    first.close()
+
+    # A foreign server that appears later stops nothing, not even at a restart.
+    foreign.run(f"{dnsmasq} --dhcp-ignore=tag:!known --dhcp-host={mac_of(second, 'vlan0')}")
+    second.run(f"ddhcpctl drain; {AWAIT_EXIT}; ddhcp -d -F /etc/ddhcp/lan.toml")
+    assert other_site.lease(guests)
+    assert hosts_of(guests) <= set(range(50, 60))
+    assert not has_lost_lease(guests[0])
+    assert "2 clients lose their addresses" in second.run("ddhcpctl config remove subnet 192.168.2.0/24").stdout
+    assert not serves_vlan(second)
+
+
+def mac_of(host: Host, interface: str) -> str:
+    return json.loads(host.run(f"ip -json link show {interface}").stdout)[0]["address"]
+
+
+def test_several_interfaces_later_switches_and_a_purge(switch: Switch, other_site: Switch) -> None:
+    host = switch.host("attic", FIRST)
+    other_site.add_interface(host, "vlan0", "192.168.2.2")
+    init = "ddhcp init -c eth0 -c vlan0 --router 192.168.2.1 --range 192.168.2.50-192.168.2.59"
+    assert re.search(f"^Resolvers +{NAME_SERVER}$", host.run(init).stdout, re.MULTILINE)
+
+    def check_service(first: int) -> None:
+        near, far = clients(1, first), clients(1, first + 1)
+        assert switch.lease(near)
+        assert other_site.lease(far)
+        assert (hosts_of(near) <= set(range(100, 250)), hosts_of(far) <= set(range(50, 60))) == (True, True)
+        assert [each.option(c.OPT_ROUTER) for each in near + far] == [ROUTER, "192.168.2.1"]
+
+    check_service(0)
+    before = host.run("cat /etc/ddhcp/lan.toml").stdout
+    with kernel.entered(Path(f"/proc/{host.pid}/ns/net")), socket.create_server((FIRST, 1053)):
+        assert "runs as before" in host.run("ddhcp init --answer-dns", status=2).stderr
+    assert host.run("ddhcpctl status >&2; cat /etc/ddhcp/lan.toml").stdout == before
+
+    result = host.json("ddhcp init --domain home.arpa --tls")
+    url, token = result["dashboard"].split("#token=")
+    trust = ssl.create_default_context(cadata=host.run("cat /etc/ddhcp/lan.crt").stdout)
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=trust))
+    request = urllib.request.Request(f"{url}api/v1/status", headers={"Authorization": f"Bearer {token}"})
+    opener.open(request, timeout=TIMEOUT_S).close()
+    assert url.startswith("https://")
+    assert FIRST in map(str, map(IPv4Address, wait_until(partial(resolve, "attic.home.arpa", FIRST), 60, "the name")))
+
+    assert host.run("ddhcp --check-config /etc/ddhcp/lan.toml").stderr == ""
+    host.run("""cp /etc/ddhcp/lan.toml /run/new.toml; echo 'dhcp.lease-time = "2h"' >>/run/new.toml""")
+    assert "the shared dhcp.lease-time would not be in force" in host.run("ddhcp --check-config /run/new.toml").stderr
+
+    host.run("mv /etc/ddhcp/lan.token /run")
+    assert "removed tokens still work" in problems(host)["http-file-ignored"]
+    host.run("mv /run/lan.token /etc/ddhcp")
+    assert "http-file-ignored" not in problems(host)
+
+    host.run(f"ddhcpctl drain; {AWAIT_EXIT}; rm -r /var/lib/ddhcp")
+    assert "shared configuration is gone" in host.run(init).stderr
+    check_service(2)
 
 
 def test_a_server_joins_from_another_network(switch: Switch, other_site: Switch) -> None:

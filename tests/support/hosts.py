@@ -105,13 +105,18 @@ class Switch:
 
     def plug_in(self, host: Host, address: str) -> None:
         """Give the host an eth0 with a new MAC address."""
+        self.add_interface(host, "eth0", address)
+        host.run(f"ip route add default via {self._router}")
+
+    def add_interface(self, host: Host, name: str, address: str) -> None:
+        """Connect a new interface of the host to this switch."""
         self._ports += 1
         port = f"{self._name}p{self._ports}"
-        run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", str(host.pid))
+        run("ip", "link", "add", port, "type", "veth", "peer", "name", name, "netns", str(host.pid))
         run("ip", "link", "set", port, "master", self._name, "up")
         host.run(
-            f"echo 0 >/proc/sys/net/ipv6/conf/eth0/accept_dad; ip address add {address}/24 dev eth0;"
-            f"ip link set eth0 up; ip route add default via {self._router}"
+            f"echo 0 >/proc/sys/net/ipv6/conf/{name}/accept_dad; ip address add {address}/24 dev {name};"
+            f"ip link set {name} up"
         )
 
     def lease(self, clients: Iterable[DhcpClient], timeout_s: float = TIMEOUT_S) -> bool:

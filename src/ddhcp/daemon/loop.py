@@ -187,6 +187,7 @@ class Loop:
             lambda: self._cluster.shares_leases,
             lambda: self._links.client_names,
         )
+        self._configure_interfaces(config.effective.settings)
         self._effect_runner.on_memo = self._on_memo
         self._control: ControlSocket | None = None
         self._request_queue: RequestQueue | None = None
@@ -237,6 +238,7 @@ class Loop:
         request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
         self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
+        self._control_handler.http_file_errors = access.file_errors
 
     def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
         """Publish the clients' host names; without ``config``, as soon as a change of the settings asks for it.
@@ -564,10 +566,19 @@ class Loop:
         if schema.LOG_LEVEL.key in change.applied:
             self._log.level = change.log_level
         self._peers.name_peers(change.settings[schema.PEERS], now)
-        if schema.CLIENT_INTERFACES.key in change.applied:
-            self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)
-        else:
-            self._links.rescan(now)  # detect default routers and DNS servers again
+        self._configure_interfaces(change.settings)
+        self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)  # also detects the default options again
+
+    def _configure_interfaces(self, settings: Settings) -> None:
+        if not (settings[schema.AUTO_INTERFACES] and settings[schema.CLIENT_INTERFACES]):
+            self._links.auto = None
+        elif self._links.auto is None:
+            from .links.auto_interfaces import AutoInterfaces
+
+            self._links.auto = AutoInterfaces(
+                self._node, self._log, self._name_exchange, self._config.runtime.background,
+                lambda name: name in self._config.effective.settings[schema.IPV6_ONLY_INTERFACES],
+            )  # fmt: skip
 
     def _start_hooks(self, now: float) -> None:
         assert self._hooks is not None

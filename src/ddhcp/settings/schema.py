@@ -86,6 +86,11 @@ CLIENT_INTERFACES = Setting(
     example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
     flag_help="serve DHCP on IFACE (DHCPv4 needs an IPv4 address); repeatable",
 )  # fmt: skip
+AUTO_INTERFACES = Setting(
+    "auto-interfaces", BOOLEAN, False,
+    "Also serve every other interface that has an address in a [[subnet]], unless a foreign DHCP server answers there",
+    reloadable=True,
+)  # fmt: skip
 IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "ipv6-only-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), (),
     "Client interfaces that get DHCPv6 but no DHCPv4, even if they have an IPv4 address", reloadable=True,
@@ -408,7 +413,7 @@ TABLES = {
 }
 
 SETTINGS: tuple[Setting[object], ...] = (
-    SERVER_INTERFACE, CLIENT_INTERFACES, IPV6_ONLY_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
+    SERVER_INTERFACE, CLIENT_INTERFACES, AUTO_INTERFACES, IPV6_ONLY_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
@@ -448,7 +453,7 @@ def _check_ipv6_only(settings: Settings) -> list[Problem]:
     return [
         Problem(f"{name} is not a client interface; add it to client-interfaces too", IPV6_ONLY_INTERFACES.place)
         for name in settings[IPV6_ONLY_INTERFACES]
-        if clients and name not in clients
+        if clients and name not in clients and not settings[AUTO_INTERFACES]
     ]
 
 

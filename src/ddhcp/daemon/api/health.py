@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ...console.durations import duration
@@ -31,6 +31,7 @@ PROBLEM_NAMES = (
     "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
     "unconfirmed", "peers-unanswered", "dhcp6-link-down", "no-router-advertisement", "routes-failing",
     "subnet-unserved", "subnet-not-redundant", "own-address",
+    "interface-held-back", "http-file-ignored",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -83,6 +84,8 @@ class DaemonState:
     is_broken: bool = False
     dhcp6: Dhcp6Status = field(default_factory=Dhcp6Status)
     addresses: tuple[OwnAddress, ...] = ()
+    held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface
+    http_file_errors: tuple[str, ...] = ()
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -129,6 +132,7 @@ def problems(
         *_disputes(recent),
         *_hooks(daemon),
         *_names(daemon),
+        *_http(daemon),
     ]
     return sorted(found, key=lambda problem: problem.level != FAILING)
 
@@ -159,6 +163,12 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
             f"The client interface {name} is missing, down, or has no IPv4 address, so its clients get no "
             f"replies. Check `ip address show {name}`.",
         )
+    for name, servers in list(daemon.held_back.items())[:MAX_NAMED]:
+        yield Problem(
+            "interface-held-back", WARNING,
+            f"This node does not serve {name}, because another DHCP server answers there: {listed(servers)}. Service "
+            f"begins once that server is switched off. To serve beside it, add {name} to client-interfaces.",
+        )  # fmt: skip
     if daemon.clients_without_policy:
         yield Problem(
             "policy-missing", WARNING if is_any_up else FAILING,
@@ -305,6 +315,15 @@ def _hooks(daemon: DaemonState) -> Iterable[Problem]:
             "hooks-dropped", WARNING,
             f"{daemon.hooks_dropped} calls of the hook command were dropped since the start, some recently, because "
             "it is too slow. Make it return at once and work in the background.",
+        )  # fmt: skip
+
+
+def _http(daemon: DaemonState) -> Iterable[Problem]:
+    for error in daemon.http_file_errors:
+        yield Problem(
+            "http-file-ignored", WARNING,
+            "A token or certificate file is unusable, so its earlier content stays in force, and removed tokens still "
+            "work.", f"Cause: {error}",
         )  # fmt: skip
 
 

@@ -69,6 +69,7 @@ class ControlHandler:
         self.was_store_corrupt = False
         self.names: NameService | None = None
         self.addresses = OwnAddresses(lambda: links.client_names)
+        self.http_file_errors: Callable[[], tuple[str, ...]] = tuple
         self._began_at = boot_time()
         self.api = Api(node, self, log.recent)
 
@@ -135,6 +136,8 @@ class ControlHandler:
             hook_error=self._hooks.error if self._hooks is not None else None,
             ddns_error=self.names.ddns.error if self.names is not None else None,
             ddns_backlog=self.names.ddns.backlog if self.names is not None else 0,
+            held_back={} if self._links.auto is None else self._links.auto.held_back(),
+            http_file_errors=self.http_file_errors(),
             names_error=self.names.error if self.names is not None else None,
         )
 

@@ -84,6 +84,10 @@ class Access:
         is_writer, person = writer is not None, "" if user == given else user  # some clients send the token as both
         return Caller(name, self.is_open or name is not None, is_writer and is_bearer, is_writer, person)
 
+    def file_errors(self) -> tuple[str, ...]:
+        """Return why token or certificate files are ignored."""
+        return tuple(filter(None, (files.error() for files in (self.writers, self.readers, self.tls) if files)))
+
     def report_errors(self, on_error: Callable[[StartError], None]) -> None:
         """Call ``on_error`` whenever an edited token or certificate file is ignored."""
         for files in (self.writers, self.readers, self.tls):

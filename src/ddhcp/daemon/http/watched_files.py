@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
@@ -15,6 +16,7 @@ class Watched(Generic[T]):
     """The latest valid result of ``load``, which reads ``paths`` and raises :class:`StartError` if they are invalid.
 
     Only the first load, on construction, raises. Later errors go to ``on_error``, once per change of the files.
+    Any thread may use it.
     """
 
     def __init__(self, load: Callable[[], T], paths: Sequence[str] = ()) -> None:
@@ -22,18 +24,27 @@ class Watched(Generic[T]):
         self._paths = paths
         self._versions = self._stat()
         self._value = load()
+        self._error: str | None = None
+        self._lock = threading.Lock()
         self.on_error: Callable[[StartError], None] = lambda error: None
 
     def get(self) -> T:
         """Return the files' content, after reloading it if they have changed."""
-        versions = self._stat()
-        if versions != self._versions:
-            self._versions = versions
-            try:
-                self._value = self._load()
-            except StartError as error:
-                self.on_error(error)
-        return self._value
+        with self._lock:
+            versions = self._stat()
+            if versions != self._versions:
+                self._versions = versions
+                try:
+                    self._value, self._error = self._load(), None
+                except StartError as error:
+                    self._error = str(error)
+                    self.on_error(error)
+            return self._value
+
+    def error(self) -> str | None:
+        """Return why the content in force is not that of the files, or None if it is."""
+        self.get()
+        return self._error
 
     def _stat(self) -> list[tuple[int, int, int]]:
         try:

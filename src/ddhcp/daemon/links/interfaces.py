@@ -11,6 +11,7 @@ import socket
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 
 from ...primitives.identifiers import Address
 
@@ -142,20 +143,26 @@ def interfaces_with_ipv4(names: Iterable[str]) -> list[Interface]:
     ]
 
 
+def host_addresses() -> list[tuple[str, IPv4Interface | IPv6Interface]]:
+    """Return each address of this host, with the name of its interface. Raises OSError."""
+    names = dict(socket.if_nameindex())
+    return [(names[index], ip_interface((own, length))) for index, own, _, length in all_addresses() if index in names]
+
+
 def interface_with_address(address: bytes) -> str | None:
     """The interface that has an IPv4 or IPv6 address (4 or 16 bytes), None if none has it. Raises OSError."""
-    return next((socket.if_indextoname(index) for index, own, _ in all_addresses() if own == address), None)
+    return next((socket.if_indextoname(index) for index, own, _, _ in all_addresses() if own == address), None)
 
 
-def all_addresses() -> Iterator[tuple[int, bytes, int]]:
-    """Yield the interface index, the bytes and the first eight flags of each IP address. Raises OSError."""
+def all_addresses() -> Iterator[tuple[int, bytes, int, int]]:
+    """Yield the interface index, bytes, first eight flags and prefix length of each IP address. Raises OSError."""
     with contextlib.closing(NetlinkClient()) as kernel:
         answer = kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0))
     for body in (body for kind, body in answer if kind == _RTM_NEWADDR):
-        family, _, flags, _, index = _ADDRESS_INFO.unpack_from(body)
+        family, prefix_len, flags, _, index = _ADDRESS_INFO.unpack_from(body)
         attributes = dict(read_attributes(body, _ADDRESS_INFO.size))
         if family in (socket.AF_INET, socket.AF_INET6):
-            yield index, attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS], flags
+            yield index, attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS], flags, prefix_len
 
 
 def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses4, dict[bytes, int], _Addresses]:

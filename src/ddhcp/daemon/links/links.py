@@ -32,6 +32,7 @@ from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
 
 if TYPE_CHECKING:
+    from .auto_interfaces import AutoInterfaces
     from .dhcp6.links6 import Links6
     from .dhcp6.prefix_routes import PrefixRoutes
 
@@ -56,7 +57,7 @@ class Links:
     change. ``policy()``: the policy in force. ``lacks_policy(interface)``: whether it must not be served yet.
     ``is_ipv6_only(name, has_ipv4)``: whether an interface is meant for DHCPv6 alone.
     ``as_served(interface)``: the interface with the IPv4 address to serve it from.
-    ``prefix_routes``: told about the interfaces, if set.
+    ``prefix_routes``: told about the interfaces, if set. ``auto``: finds further interfaces, if set.
     """
 
     def __init__(
@@ -92,7 +93,9 @@ class Links:
         self._counters = counters
         self._feed = feed
         self.peers = peers
-        self.client_names = tuple(client_interfaces)
+        self.auto: AutoInterfaces | None = None
+        self._listed = self.client_names = tuple(client_interfaces)
+        self._found: dict[str, bool] = {}  # by ``auto``: whether each gets DHCPv4
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._is_known = is_known
@@ -153,13 +156,18 @@ class Links:
             self._unwatch(descriptor)
 
     def serve(self, names: Iterable[str], now: float) -> None:
-        """Replace the set of client interfaces."""
-        self.client_names = tuple(names)
-        for name in [name for name in self._clients if name not in self.client_names]:
-            self._close_client(self._clients[name])
-            self._states.by_name.pop(name, None)
-            self._feed(e.ClientLinkDown(name), now)
+        """Replace the list of client interfaces."""
+        self._listed = tuple(names)
         self.rescan(now)
+
+    def _choose_clients(self, now: float) -> None:
+        self._found = {} if self.auto is None else self.auto.follow(self._listed, now)
+        before, self.client_names = self.client_names, (*self._listed, *self._found)
+        for name in sorted(set(before).difference(self.client_names)):
+            self._states.by_name.pop(name, None)
+            if name in self._clients:
+                self._close_client(self._clients[name])
+                self._feed(e.ClientLinkDown(name), now)
 
     def announce_clients(self, now: float) -> None:
         """Report the open client interfaces to a new core. The next :meth:`rescan` reports the server link."""
@@ -173,7 +181,7 @@ class Links:
 
     def deadline(self) -> float:
         """Return when :meth:`rescan` is next due to check the interfaces."""
-        due_at = min(self._rescan_at, self.peers.deadline())
+        due_at = min(self._rescan_at, self.peers.deadline(), math.inf if self.auto is None else self.auto.deadline())
         return due_at if self._links6 is None else min(due_at, self._links6.deadline())
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
@@ -344,6 +352,7 @@ class Links:
         """Open and close sockets to match the current state of the interfaces."""
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
         are_up = [self.peers.refresh(now)]
+        self._choose_clients(now)
         interfaces = {name: get_interface(name) for name in self.client_names}
         are_up += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
         self._next_node.follow([sockets.interface for sockets in self._clients.values()])
@@ -366,6 +375,7 @@ class Links:
     def _refresh_client(self, name: str, interface: Interface | None, now: float) -> bool:
         sockets = self._clients.get(name)
         is_ipv6_only = self._is_ipv6_only(name, interface is not None and interface.ipv4 is not None)
+        is_ipv6_only = is_ipv6_only or not self._found.get(name, True)
         fault = _IPV6_ONLY if is_ipv6_only else interface_fault(interface)
         if interface is not None and not fault:
             fault = _NO_POLICY if self._lacks_policy(interface) else "" if interface.ipv4 else _NO_IPV4

@@ -1,53 +1,76 @@
-"""Looks for other DHCP servers on a link, by sending a DHCPDISCOVER and collecting the offers."""
+"""Looks for other DHCP servers on links, by sending a DHCPDISCOVER and collecting the offers."""
 
 from __future__ import annotations
 
+import contextlib
 import secrets
-import select
+import selectors
 import socket
 import time
+from collections.abc import Sequence
 from ipaddress import IPv4Address
 
 from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
 from ...dhcp import constants as c
+from .dhcp6.taps import BYTE, HALF, open_tap
 from .interfaces import Interface
 
 LISTEN_S = 4.0  # dnsmasq pings an address for three seconds before it offers it
 RESEND_S = 2.0
-MAX_SERVERS = 8
+MAX_SERVERS = 8  # per link
 _ETH_P_IP = 0x0800
-_MAX_FRAME_BYTES = 9216
+_ETHERNET_HEADER = bytes(12) + _ETH_P_IP.to_bytes(2)
+_MAX_PACKET_BYTES = 9216
+_TO_CLIENTS = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))  # replies have no IP options
 
 
-def find_dhcp_servers(interface: Interface) -> list[IPv4Address]:
-    """Return the addresses of the servers that offer this machine a lease. None is requested. Raises OSError."""
-    if not interface.mac:
-        return []
+def find_dhcp_servers(interfaces: Sequence[Interface]) -> dict[str, list[IPv4Address]]:
+    """Return, by interface, the servers that offer this machine a lease. None is requested.
+
+    An interface that could not be asked, as it went down, is left out.
+    """
     xid = secrets.randbits(32)
+    found: dict[str, set[IPv4Address]] = {each.name: set() for each in interfaces}
+    with contextlib.ExitStack() as stack:
+        selector = stack.enter_context(selectors.DefaultSelector())
+        for each in (each for each in interfaces if each.mac):
+            try:
+                # A packet socket needs no port 68, which a DHCP client may hold, and sees offers that a firewall drops.
+                tap = open_tap(each.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=False, protocol=_ETH_P_IP)
+                selector.register(stack.enter_context(tap), selectors.EVENT_READ, (tap, each))
+            except OSError:
+                del found[each.name]
+        send_at = time.monotonic()
+        until = send_at + LISTEN_S
+        while (now := time.monotonic()) < until and selector.get_map():
+            is_due = now >= send_at
+            send_at = now + RESEND_S if is_due else send_at
+            keys = selector.get_map().values() if is_due else [x for x, _ in selector.select(min(send_at, until) - now)]
+            for tap, each in [key.data for key in keys]:
+                try:
+                    if is_due:
+                        tap.sendto(_discover(each, xid), (each.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC))
+                    elif (server := _offering_server(tap, xid)) and len(found[each.name]) < MAX_SERVERS:
+                        found[each.name].add(IPv4Address(server))
+                except OSError:
+                    selector.unregister(tap)
+                    del found[each.name]
+    return {name: sorted(servers) for name, servers in found.items()}
+
+
+def _discover(interface: Interface, xid: int) -> bytes:
+    """Return a DHCPDISCOVER as an IP packet."""
     discover = Message(
         xid=xid, chaddr=interface.mac.ljust(c.CHADDR_SIZE, b"\0"), flags=c.FLAG_BROADCAST,
         options={c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))},
     ).encode().ljust(MIN_REPLY, b"\0")  # fmt: skip
     frame = udp_frame(interface.mac, c.BROADCAST_MAC, 0, c.BROADCAST_ADDRESS, c.CLIENT_PORT, c.SERVER_PORT, discover)
-    found: set[IPv4Address] = set()
-    # A packet socket needs no port 68, which a DHCP client may hold, and sees offers that a firewall drops.
-    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as link:
-        link.bind((interface.name, _ETH_P_IP))
-        send_at = time.monotonic()
-        until = send_at + LISTEN_S
-        while (now := time.monotonic()) < until and len(found) < MAX_SERVERS:
-            if now >= send_at:
-                link.send(frame)
-                send_at = now + RESEND_S
-            is_readable = select.select([link], [], [], min(send_at, until) - now)[0]
-            if is_readable and (server := _offering_server(link.recv(_MAX_FRAME_BYTES), xid)):
-                found.add(IPv4Address(server))
-    return sorted(found)
+    return frame[len(_ETHERNET_HEADER) :]
 
 
-def _offering_server(frame: bytes, xid: int) -> int | None:
-    datagram = parse_udp_frame(frame)
-    if datagram is None or datagram.destination_port != c.CLIENT_PORT:
+def _offering_server(tap: socket.socket, xid: int) -> int | None:
+    datagram = parse_udp_frame(_ETHERNET_HEADER + tap.recv(_MAX_PACKET_BYTES))
+    if datagram is None:
         return None
     try:
         message = Message.decode(datagram.payload)

@@ -50,7 +50,7 @@ class OwnAddresses:
             self._monitor.drain()
             wanted = self._client_names()
             names = {index: name for index, name in socket.if_nameindex() if name in wanted}
-            found = [(index, ip_address(address), flags) for index, address, flags in all_addresses()]
+            found = [(index, ip_address(address), flags) for index, address, flags, _ in all_addresses()]
             self._of_machine = {address for _, address, _ in found}
             for each in self._present:
                 if each.address not in self._of_machine:

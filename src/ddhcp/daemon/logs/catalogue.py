@@ -503,6 +503,10 @@ EVENTS: tuple[LogEvent, ...] = (
         "http-file-ignored", _W,
         "A token or certificate file changed but is unusable; its earlier content stays in force.", error=ERROR,
     ),
+    _event(
+        "interface-held-back", _W, "A foreign DHCP server answers on an interface that `auto-interfaces` found.",
+        interface=INTERFACE, servers="the addresses of the servers",
+    ),
     _event("http-error", _E, "An error occurred in the HTTP server.", error=ERROR, where=WHERE),
     _event(
         "internal-error", _E, "An event handler raised an exception. The event is dropped, and the state is checked.",

@@ -20,6 +20,7 @@ from .presence import PresenceChecks, probe_clients
 
 REPLIES_PER_S = 200  # to all peers together
 MAX_FORWARDED = 1024  # presence queries that wait for a reply; the oldest is forgotten
+MAX_ASKED = 64  # peers that are asked for their addresses
 _LEASES_PER_REPLY = 40  # about as many as fit
 _UNNAMED = "ddhcp"  # for a node whose name is no host name
 
@@ -51,6 +52,7 @@ class NameExchange:
         self._replies = TokenBucket(REPLIES_PER_S, REPLIES_PER_S)
         self._peers_up: set[NodeIdentity] = set()
         self._peers_read_at = -math.inf
+        self._peer_addresses: dict[NodeIdentity, Sequence[IPv4Address | IPv6Address]] = {}
         self._askers: dict[int, set[NodeIdentity]] = {}  # of forwarded presence queries, by address
 
     def send(self, peer: NodeIdentity, message: m.Message, now: float) -> None:
@@ -78,8 +80,21 @@ class NameExchange:
         if isinstance(message, m.Presence):
             for asker in self._askers.pop(message.address, ()):
                 self.send(asker, message, now)
+        if isinstance(message, m.ServerName) and memo.source in self._peer_addresses:
+            self._peer_addresses[memo.source] = message.addresses
         self.on_message(memo.source, message)
         return True
+
+    def ask_for_addresses(self, now: float) -> None:
+        """Ask the running peers at which addresses clients reach them."""
+        peers = [each.address for each in self._node.inspect.peers(now) if each.reads_memos and each.state == "up"]
+        self._peer_addresses = {peer: self._peer_addresses.get(peer, ()) for peer in peers[-MAX_ASKED:]}
+        for peer in self._peer_addresses:
+            self.send(peer, m.ServerRequest(), now)
+
+    def peer_addresses(self) -> set[IPv4Address | IPv6Address]:
+        """Return the replies to :meth:`ask_for_addresses`."""
+        return {address for addresses in self._peer_addresses.values() for address in addresses}
 
     def server_name(self) -> m.ServerName:
         """Return this node's own name, with the addresses at which clients reach it."""

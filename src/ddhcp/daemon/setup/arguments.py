@@ -17,14 +17,18 @@ _INIT = """\
 Set up and start the first server: configuration, key, token and service.
 On a terminal it asks for what is not given. It takes over the leases and the
 policy of an earlier ddhcp on the interface. Run it again to see the
-dashboard's address and the command for further servers."""
+dashboard's address and the command for further servers, or on any server to
+add --domain, --answer-dns or --tls."""
 _INIT_EXAMPLES = """\
 examples:
   ddhcp init
-  ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199"""
+  ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199
+  ddhcp init -c eth0 -c eth0.20
+  ddhcp init --domain home.arpa --tls           also later"""
 _JOIN = """\
-Set up and start a further server. It serves no client until it has the
-shared configuration. `ddhcp init` on the first server prints this command."""
+Set up and start a further server. It serves each subnet of the shared
+configuration in which it has an address. `ddhcp init` on the first server
+prints this command."""
 _JOIN_EXAMPLES = """\
 examples:
   ddhcp join 192.168.1.2 TOKEN
@@ -63,8 +67,8 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     for command, default_range in ((init, ".100 to .249 of a /24"), (join, "none; only for a network of its own")):
         command.add_argument(
-            "-c", "--client-interface", metavar="IFACE", type=argument_type(INTERFACE),
-            help="interface to serve (default: the only one with an IPv4 network)",
+            "-c", "--client-interface", metavar="IFACE", type=argument_type(INTERFACE), action="append",
+            help="interface to serve; repeatable (default: the only one with an IPv4 network)",
         )  # fmt: skip
         command.add_argument(
             "-i", "--server-interface", metavar="IFACE", type=argument_type(INTERFACE),
@@ -87,11 +91,14 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         "--domain", metavar="DOMAIN", type=argument_type(names.DOMAIN.kind),
         help=f"the clients' domain; answer DNS queries for their names on port {names.SUGGESTED_PORT}",
     )  # fmt: skip
-    join.add_argument(
-        "--answer-dns", action="store_true",
-        help=f"answer DNS queries for the clients' names on port {names.SUGGESTED_PORT}",
-    )  # fmt: skip
     for command in (init, join):
+        command.add_argument(
+            "--answer-dns", action="store_true",
+            help=f"answer DNS queries for the clients' names on port {names.SUGGESTED_PORT}",
+        )  # fmt: skip
+        command.add_argument("--tls", action="store_true", help="encrypt the dashboard with a self-signed certificate")
+        command.add_argument("--tls-cert", metavar="FILE", help="encrypt it with this certificate chain (PEM)")
+        command.add_argument("--tls-key", metavar="FILE", help="the private key (default: in the certificate's file)")
         command.add_argument(
             "--http", metavar="ADDRESS:PORT", type=argument_type(schema.HTTP_LISTEN.kind),
             help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT})",

@@ -15,33 +15,39 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from ipaddress import IPv4Address, ip_address
+from ipaddress import IPv4Address, IPv4Network, ip_address
 from pathlib import Path
-from typing import Any
 
 from ...console.errors import StartError
 from ...ctl.connection import CtlError
 from ...ctl.daemon_client import Object
 from ...settings import Settings, combine, load, names, parse, schema
-from ...settings.addresses import RANGE, AddressRange
 from ...settings.listen_address import ANY, ListenAddress
 from ...settings.value_types import toml
-from ...store.location import leased_span
 from ..api.health import FAILING
 from ..http.service import require_libraries
 from ..links.interfaces import get_interface, interface_with_address
 from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
-from . import first_policy, join_token, summary
-from .arguments import DASHBOARD_PORT, addresses, build_parser
+from . import first_policy, join_token, summary, switches
+from .arguments import DASHBOARD_PORT, build_parser
 from .dialogue import Dialogue
-from .host import IPV6_ONLY_ADVICE, Link, candidate_interfaces, has_dynamic_address, interface_on_link_with, read_link
+from .host import (
+    IPV6_ONLY_ADVICE,
+    Link,
+    candidate_interfaces,
+    has_dynamic_address,
+    interface_on_link_with,
+    read_link,
+)
 from .instance import Instance, provide_unit, write_file
-from .ipv6_offer import with_ipv6
+from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
+PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
+INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for five seconds
 _POLL_S = 0.2
 _KEY_BYTES = 32
 _EXIT_INTERRUPTED = 130
@@ -54,16 +60,7 @@ _LOCAL_KEYS = {
     "server_interface": schema.SERVER_INTERFACE.key,
     "http": schema.HTTP_LISTEN.key,
 }
-_FIRST_RUN_ONLY = (
-    *_LOCAL_KEYS,
-    "range",
-    "router",
-    "dns",
-    "lease_time",
-    "domain",
-    "ipv6",
-    "answer_dns",
-)
+_FIRST_RUN_ONLY = (*_LOCAL_KEYS, "range", "router", "dns", "lease_time", "ipv6")
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -83,25 +80,30 @@ def main(arguments: Sequence[str]) -> int:
         return _EXIT_INTERRUPTED
 
 
+def _as_file(values: Mapping[str, object]) -> bytes:
+    return (_HEADER + "".join(f"{key} = {toml(value)}\n" for key, value in values.items())).encode()
+
+
 class _Setup:
     def __init__(self, options: argparse.Namespace) -> None:
         self._options = options
         self._is_join = options.command == "join"
         self._instance = Instance(options.instance)
+        self._links: list[Link] = []  # those that this run sets up
         self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
 
     def run(self) -> int:
         instance = self._instance
         secret = self._read_token() if self._is_join else None
-        if self._is_set_up():
-            self._confirm_unchanged(secret)
-            has_unit = provide_unit()
-        else:
-            has_unit = self._prepare(secret)
+        has_unit = self._run_again(secret) if self._is_set_up() else self._prepare(secret)
         instance.start(has_unit=has_unit)
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
-        status = self._finish(link)
+        status = self._finish(self._links or [link])
+        if status["health"] != FAILING and settings[schema.AUTO_INTERFACES]:
+            status = self._wait(self._has_found_interfaces, INTERFACES_TIMEOUT_S)
+        for text in summary.held_back(status):
+            self._dialogue.warn(text)
         if status["health"] != FAILING and summary.lacks_policy(status):
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
@@ -120,7 +122,42 @@ class _Setup:
             return status is not None and not summary.lacks_policy(status) and not instance.unfinished.read_bytes()
         return instance.config.exists() and load(instance.config)[schema.WAIT_FOR_POLICY]
 
-    def _confirm_unchanged(self, secret: bytes | None) -> None:
+    def _run_again(self, secret: bytes | None) -> bool:
+        """Apply the flags that a running server can take. Returns whether systemd runs the server."""
+        instance, options = self._instance, self._options
+        self._confirm_key(secret)
+        self._dialogue.say(f"This server is set up already, in {instance.config}.")
+        settings, domain, has_unit = load(instance.config), getattr(options, "domain", None), provide_unit()
+        link = read_link(settings[schema.CLIENT_INTERFACES][0])
+        answers_dns = options.answer_dns or bool(domain)
+        if values := switches.wanted_settings(options, instance, link, settings, answers_dns=answers_dns):
+            self._dialogue.say(f"Setting {', '.join(values)}, and restarting the server ...")
+            switches.provide_certificate(instance, link, values)
+            switches.restart_with(instance, values, has_unit=has_unit)
+        instance.start(has_unit=has_unit)
+        if not self._is_join and self._has_lost_policy():
+            self._dialogue.warn(
+                "the shared configuration is gone, as after a purge, and no other server has sent it. If one has it, "
+                "start that one instead."
+            )
+            self._dialogue.confirm("Begin with a new one?")
+            self._links = self._choose_links(None)
+            write_file(
+                instance.unfinished, choose_policy(options, self._dialogue, self._links, Predecessor())[0].encode()
+            )
+            return has_unit
+        if domain:
+            instance.daemon.ask("config-set", values={names.DOMAIN.key: domain})
+        self._report_unapplied()
+        return has_unit
+
+    def _has_lost_policy(self) -> bool:
+        def has_any(status: Object) -> bool:
+            return bool(status["config"]["entries"]) or not summary.lacks_policy(status)
+
+        return not has_any(self._wait(has_any, PEERS_TIMEOUT_S))
+
+    def _confirm_key(self, secret: bytes | None) -> None:
         instance, key_file = self._instance, load(self._instance.config)[schema.KEY_FILE]
         if key_file is None:
             raise StartError(f"{instance.config} names no swarm.key-file; add it, or remove swarm.wait-for-policy")
@@ -129,12 +166,13 @@ class _Setup:
                 "this server belongs to a swarm with another key; to discard its leases and policy, run:\n"
                 f"  ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
             )
-        self._dialogue.say(f"This server is set up already, in {instance.config}.")
+
+    def _report_unapplied(self) -> None:
         for name in _FIRST_RUN_ONLY:
             if getattr(self._options, name, None):
                 remedy = "Use the dashboard or ddhcpctl config."
                 if name in _LOCAL_KEYS:
-                    remedy = f"Set {_LOCAL_KEYS[name]} in {instance.config}, and restart the server."
+                    remedy = f"Set {_LOCAL_KEYS[name]} in {self._instance.config}, and restart the server."
                 self._dialogue.say(f"Not applied again: --{name.replace('_', '-')}. {remedy}")
 
     # --- before the start -------------------------------------------------------------------------
@@ -154,23 +192,24 @@ class _Setup:
         """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
         instance, dialogue = self._instance, self._dialogue
         nearby = self._interface_towards_server() if self._is_join else None
-        link = self._choose_link(nearby)
-        first_policy.require_within(link.network, self._options.range or (), getattr(self._options, "router", ()) or ())
-        earlier = find_predecessor(instance, link)
+        link, *_ = self._links = self._choose_links(nearby)
+        earlier = find_predecessor(instance, self._links)
         if earlier.peers and not self._is_join:
             raise StartError(
                 f"the running ddhcp has peers ({', '.join(earlier.peers[:4])}), which a new key would cut off; stop "
                 "them, run this again, and then `ddhcp join` on each"
             )
-        policy, answers_dns = ("", self._options.answer_dns) if self._is_join else self._choose_policy(link, earlier)
+        options = self._options
+        policy, has_domain = ("", False) if self._is_join else choose_policy(options, dialogue, self._links, earlier)
         local = self._local_settings(link, earlier, nearby)
-        if answers_dns:
-            local.setdefault(names.LISTEN.key, f"{link.address.ip}:{names.SUGGESTED_PORT}")
-        config = _HEADER + "".join(f"{key} = {toml(value)}\n" for key, value in local.items())
-        combine(parse(config.encode(), str(instance.config)), Settings())
-        self._warn_about_link(link)
+        settings = combine(parse(_as_file(local), str(instance.config)), Settings())
+        local |= switches.wanted_settings(
+            options, instance, link, settings, answers_dns=has_domain or options.answer_dns
+        )
+        self._warn_about_links()
 
         has_unit = provide_unit()  # first, because the files belong to the unit's group
+        switches.provide_certificate(instance, link, local)
         if instance.config.exists() and not instance.unfinished.exists():
             write_file(instance.file("toml.old"), instance.config.read_bytes())
             dialogue.say(f"Converting {instance.config}; the original is {instance.file('toml.old')}.")
@@ -181,7 +220,7 @@ class _Setup:
             dialogue.say(f"Stopped the earlier ddhcp. If it had flags such as a hook, add them to {instance.config}.")
         if earlier.store not in (None, instance.store):
             dialogue.say(f"Took over the leases and reservations of {earlier.store}.")
-        write_file(instance.config, config.encode())
+        write_file(instance.config, _as_file(local))
         return has_unit
 
     def _interface_towards_server(self) -> str | None:
@@ -199,11 +238,20 @@ class _Setup:
             raise StartError(f"{server} is this machine; run `ddhcp join` on the further server")
         return interface_on_link_with(found[0]) if isinstance(found[0], IPv4Address) else None
 
-    def _choose_link(self, nearby: str | None) -> Link:
+    def _choose_links(self, nearby: str | None) -> list[Link]:
+        options = self._options
+        links = [read_link(name) for name in dict.fromkeys(options.client_interface or ())] or [
+            self._usual_link(nearby)
+        ]
+        networks = [link.network for link in links]
+        first_policy.require_within(networks, options.range or (), getattr(options, "router", None) or ())
+        return links
+
+    def _usual_link(self, nearby: str | None) -> Link:
         config = self._instance.config
         configured = load(config) if config.exists() else Settings()
         listed = configured[schema.CLIENT_INTERFACES] if configured.is_given(schema.CLIENT_INTERFACES) else ()
-        if name := self._options.client_interface or next(iter(listed), nearby):
+        if name := next(iter(listed), nearby):
             return read_link(name)
         links = [read_link(each.name) for each in candidate_interfaces()]
         if not links:
@@ -219,50 +267,12 @@ class _Setup:
         self._dialogue.say(f"This machine has {choices}.")
         return self._dialogue.ask("Interface to serve", "", read_link)
 
-    def _choose_policy(self, link: Link, earlier: Predecessor) -> tuple[str, bool]:
-        """Return the policy as TOML, and whether to answer DNS queries."""
-        options, ask = self._options, self._dialogue.ask
-        ranges, routers, servers, lease_time = options.range, options.router, options.dns, options.lease_time
-
-        def read_range(text: str) -> list[AddressRange]:
-            first_policy.require_within(link.network, found := [RANGE.parse(text)], ())
-            return found
-
-        def read_routers(text: str) -> list[Any]:
-            found: list[Any] = addresses(text)
-            first_policy.require_within(link.network, (), found)
-            return found
-
-        if first_policy.is_blank(earlier.policy):
-            self._dialogue.say(f"Setting up DHCP for {link.network} on {link.interface.name}.")
-            usual = first_policy.default_range(link.network, leased_span(earlier.store) if earlier.store else ())
-            ranges = ranges or ask("Addresses to lease", str(usual), read_range)
-            routers = routers or ask("Router", ", ".join(map(str, link.routers)), read_routers)
-            servers = servers or ask("DNS servers", ", ".join(map(str, link.dns_servers or routers)), addresses)
-            lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
-            if not routers:
-                self._dialogue.warn("clients get no router. To name one: ddhcpctl config set router=ADDRESS")
-        domain = options.domain
-        if not domain and names.DOMAIN.key not in earlier.policy:
-            question = "Domain in which to answer DNS for the clients, such as home.arpa"
-            domain = ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
-        values = {
-            names.DOMAIN.key: domain,
-            first_policy.ROUTERS: [str(each) for each in routers or ()],
-            first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
-            first_policy.LEASE_TIME: lease_time,
-        }
-        given = {key: value for key, value in values.items() if value}
-        policy = first_policy.compose(earlier.policy, link.network, ranges or (), given)
-        if not any(key.startswith("subnet ") and ":" in key for key in earlier.policy):
-            policy = with_ipv6(policy, link.interface, self._dialogue, is_wanted=options.ipv6)
-        return policy, bool(domain)
-
     def _local_settings(self, link: Link, earlier: Predecessor, nearby: str | None) -> dict[str, object]:
         """Return the configuration file's values by key: defaults, then the earlier file's, then the flags."""
         instance, options = self._instance, self._options
         values: dict[str, object] = {
             schema.CLIENT_INTERFACES.key: [link.interface.name],
+            schema.AUTO_INTERFACES.key: True,
             schema.SERVER_INTERFACE.key: nearby or link.interface.name,
             schema.KEY_FILE.key: str(instance.file("key")),
         }
@@ -278,7 +288,7 @@ class _Setup:
         cable = get_interface(options.server_interface or nearby or "")
         is_multicast_enough = cable is not None and cable.link_local is not None
         chosen = {
-            schema.CLIENT_INTERFACES.key: options.client_interface and [options.client_interface],
+            schema.CLIENT_INTERFACES.key: options.client_interface and [x.interface.name for x in self._links],
             schema.SERVER_INTERFACE.key: options.server_interface,
             schema.HTTP_LISTEN.key: options.http,
             schema.KEY_FILE.key: self._is_join and str(instance.file("key")),
@@ -290,18 +300,22 @@ class _Setup:
         }
         return values | {key: value for key, value in chosen.items() if value}
 
-    def _warn_about_link(self, link: Link) -> None:
-        dialogue, name = self._dialogue, link.interface.name
-        if has_dynamic_address(link.interface):
-            dialogue.warn(f"{link.address.ip} on {name} seems to come from DHCP. A server needs a static address.")
+    def _warn_about_links(self) -> None:
+        dialogue, interfaces = self._dialogue, [link.interface for link in self._links]
+        for link in self._links:
+            if has_dynamic_address(link.interface):
+                where = f"{link.address.ip} on {link.interface.name}"
+                dialogue.warn(f"{where} seems to come from DHCP. A server needs a static address.")
         if self._is_join:  # the other servers of the swarm would answer
             return
-        dialogue.say(f"Looking for other DHCP servers on {name} ...")
-        if servers := find_dhcp_servers(link.interface):
+        dialogue.say(f"Looking for other DHCP servers on {', '.join(each.name for each in interfaces)} ...")
+        found = {name: servers for name, servers in find_dhcp_servers(interfaces).items() if servers}
+        for name, servers in found.items():
             dialogue.warn(
                 f"another DHCP server answers on {name}: {', '.join(map(str, servers))}. Switch it off, or both may "
                 "lease the same address. If it is ddhcp, run `ddhcp init` there, and here the command that it prints."
             )
+        if found:
             dialogue.confirm("Start anyway?")
 
     def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:
@@ -314,7 +328,7 @@ class _Setup:
 
     # --- after the start --------------------------------------------------------------------------
 
-    def _finish(self, link: Link) -> Object:
+    def _finish(self, links: Sequence[Link]) -> Object:
         """Apply or await the policy, and return the status once the server is ready or the time is up."""
         instance = self._instance
         if instance.unfinished.exists():
@@ -329,7 +343,8 @@ class _Setup:
                         "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
                     )
                     return status
-            self._add_own_network(link)
+            for link in links:
+                self._add_own_network(link)
             instance.unfinished.unlink()
         return self._wait(lambda status: not status["learning"] and status["health"] != FAILING, READY_TIMEOUT_S)
 
@@ -342,17 +357,27 @@ class _Setup:
 
     def _add_own_network(self, link: Link) -> None:
         """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
-        daemon, ranges = self._instance.daemon, self._options.range
-        if not summary.lacks_policy(daemon.ask("status")):
+        daemon, ranges = self._instance.daemon, [x for x in self._options.range or () if x.first in link.network]
+        if (
+            not summary.lacks_policy(status := daemon.ask("status"))
+            or link.interface.name in status["client_interfaces"]
+        ):
             if ranges and self._is_join:
                 self._dialogue.warn(f"--range was not applied: the shared configuration has {link.network} already.")
             return
         fields: dict[str, object] = {"network": str(link.network), "routers": [str(each) for each in link.routers]}
         fields |= {"ranges": [str(each) for each in ranges]} if ranges else {"reservations-only": True}
         subnet = "".join(f"{key} = {toml(value)}\n" for key, value in fields.items())
-        daemon.ask("config-apply", toml=f"{daemon.ask('config-show')['toml']}\n[[subnet]]\n{subnet}", source="ddhcp")
+        daemon.ask("config-merge", toml=f"[[subnet]]\n{subnet}", source="ddhcp")
         served = "" if ranges else " Only reserved and relayed clients are served there."
         self._dialogue.say(f"Added the subnet {link.network} to the shared configuration.{served}")
+
+    def _has_found_interfaces(self, status: Object) -> bool:
+        """Return whether the daemon serves each subnet in which this machine has an address, or says why not."""
+        own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
+        subnets = self._instance.daemon.ask("subnets")["subnets"]
+        unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
+        return bool(summary.held_back(status)) or not any(address in each for each in unserved for address in own)
 
     def _wait(self, condition: Callable[[Object], bool], timeout_s: float) -> Object:
         until = time.monotonic() + timeout_s

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
 from ...console.errors import StartError
@@ -37,32 +38,47 @@ def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRa
     return AddressRange(min(ends), max(ends))
 
 
-def require_within(network: IPv4Network, ranges: Sequence[AddressRange], routers: Sequence[IPv4Address]) -> None:
-    """Raise :class:`StartError` if a range or a router is outside the interface's network."""
+def require_within(
+    networks: Sequence[IPv4Network], ranges: Sequence[AddressRange], routers: Sequence[IPv4Address]
+) -> None:
+    """Raise :class:`StartError` if a range or a router is outside the networks of the interfaces."""
+    named = " or ".join(map(str, networks))
     for each in ranges:
         if each.first > each.last:
             raise StartError(f"the range {each} ends before it begins; write the lower address first")
-        if each.first not in network or each.last not in network:
-            raise StartError(f"the range {each} is not in {network}; try {default_range(network)}")
+        if not any(each.first in network and each.last in network for network in networks):
+            raise StartError(f"the range {each} is not in {named}; try {default_range(networks[0])}")
     for router in routers:
-        if router not in network:
-            raise StartError(f"the router {router} is not in {network}, so clients could not reach it")
+        if not any(router in network for network in networks):
+            raise StartError(f"the router {router} is not in {named}, so clients could not reach it")
 
 
-def compose(
-    earlier: Mapping[str, str], network: IPv4Network, ranges: Sequence[AddressRange], values: Mapping[str, object]
-) -> str:
-    """Return the policy as TOML: the ``earlier`` entries, overridden by ``ranges`` and ``values``.
+@dataclass(frozen=True, slots=True)
+class Served:
+    """What the operator chose for the network of one interface. Empty values leave an earlier policy as it is."""
 
-    Router, DNS servers and lease time are global, where ``ddhcpctl config set`` changes them. The range belongs to
-    the subnet, where the dashboard changes it. Raises :class:`StartError`.
+    network: IPv4Network
+    ranges: Sequence[AddressRange]
+    routers: Sequence[IPv4Address]
+
+
+def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mapping[str, object]) -> str:
+    """Return the policy as TOML: the ``earlier`` entries, overridden by ``served`` and ``values``.
+
+    DNS servers, lease time and the first network's router are global, where ``ddhcpctl config set`` changes them. The
+    range belongs to the subnet, where the dashboard changes it. Raises :class:`StartError`.
     """
-    policy = {**earlier, **{key: json.dumps(value) for key, value in values.items()}}
-    if ranges:
+    values = {ROUTERS: [str(each) for each in served[0].routers], **values}
+    policy = {**earlier, **{key: json.dumps(value) for key, value in values.items() if value}}
+    if any(each.ranges for each in served):
         policy.pop(dhcp.RANGES.key, None)
-    if ranges or not names_addresses(policy):
-        subnet = edits.set_subnet(policy, network, {"ranges": [str(each) for each in ranges]})
-        policy |= {key: value for key, value in subnet.items() if value is not None}
+    needs_subnets = not names_addresses(policy)
+    for each in served:
+        given = {"ranges": each.ranges, "routers": () if each is served[0] else each.routers}
+        fields = {name: [str(x) for x in items] for name, items in given.items() if items}
+        if fields or needs_subnets:
+            subnet = edits.set_subnet(policy, each.network, fields)
+            policy |= {key: value for key, value in subnet.items() if value is not None}
     text = document.write(policy)
     document.read(text, "the policy")
     return text

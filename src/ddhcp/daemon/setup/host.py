@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import struct
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
@@ -12,9 +13,11 @@ from ...console.errors import StartError
 from ..core_config import UNNUMBERED
 from ..links.host_network import default_gateway, detect_network_defaults
 from ..links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
+from ..links.recursion import offers_recursion
 from ..links.routes import route_to
 
 IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
+ANSWER_S = 1.0  # for a resolver
 
 _RTM_NEWADDR, _RTM_GETADDR, _NLM_F_DUMP = 20, 22, 0x300
 _ADDRESS_INFO = struct.Struct("=BBBBi")  # ifaddrmsg: family, prefix length, flags, scope, index
@@ -49,9 +52,15 @@ def read_link(name: str) -> Link:
         raise StartError(f"{name} is down or has no carrier; connect it, and run: ip link set {name} up")
     address, around = IPv4Interface(interface.ipv4), detect_network_defaults(interface)
     router = around.gateway if IPv4Address(around.gateway) in address.network else around.forwards and int(address)
-    servers = [int(address)] if int(address) in around.answers_at else around.name_servers or [router]
+    servers = [int(address)] if int(address) in around.answers_at else around.name_servers
     reachable = [each for each in map(IPv4Address, servers) if router or each in address.network]
     return Link(interface, address, (IPv4Address(router),) if router else (), tuple(reachable))
+
+
+def choose_resolvers(link: Link, routers: Sequence[IPv4Address]) -> list[IPv4Address]:
+    """Return this machine's resolvers unless they deny recursion, or else the routers that offer it."""
+    own = [each for each in link.dns_servers if offers_recursion(each, ANSWER_S) is not False]
+    return own or [each for each in routers if offers_recursion(each, ANSWER_S)]
 
 
 def candidate_interfaces() -> list[Interface]:

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,9 +17,11 @@ from ...control_protocol.protocol import SOCKET_NAME
 from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
 from ...ctl.daemon_client import Daemon, Object
 from ...ctl.key_commands import SERVICE_GROUP
-from ...store.location import SERVICE_CONFIGURATIONS, service_store
+from ...store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
+from ..process.service_user import SYSTEMD
 
-_SYSTEMD = Path("/run/systemd/system")  # exists if systemd is init (sd_booted(3))
+STOP_TIMEOUT_S = 30.0  # twice what the unit allows
+_POLL_S = 0.1
 _PACKAGES = str(Path(__file__).resolve().parents[3])
 _RUN_DAEMON = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from ddhcp.daemon.main import main; sys.exit(main())"
 
@@ -80,10 +83,28 @@ class Instance:
             if result.returncode:
                 raise StartError(f"the server did not start: {result.stderr.strip().removeprefix('ddhcp: ')}")
 
+    def stop(self, store: Path, *, has_unit: bool) -> None:
+        """Stop the daemon, if it runs with this lease store. Raises :class:`StartError`."""
+        if has_unit:
+            _run("systemctl", "stop", self.unit)
+        if self.status() is not None and not drain(self.daemon, store):
+            raise StartError("the running ddhcp does not stop; end it, and try again")
+
+
+def drain(daemon: Daemon, store: Path | None) -> bool:
+    """Stop a daemon, and return whether it has released its socket and its store in time."""
+    daemon.ask("drain")
+    until = time.monotonic() + STOP_TIMEOUT_S
+    while daemon.path.exists() or (store is not None and is_in_use(store)):
+        if time.monotonic() > until:
+            return False
+        time.sleep(_POLL_S)
+    return True
+
 
 def provide_unit() -> bool:
     """Return whether systemd can run the server. After pip or pipx, this installs the unit and its user."""
-    if not _SYSTEMD.is_dir():
+    if not SYSTEMD.is_dir():
         return False
     if _run("systemctl", "cat", "ddhcp@.service").returncode == 0:
         return True

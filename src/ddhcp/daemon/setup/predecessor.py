@@ -6,7 +6,7 @@ import contextlib
 import os
 import socket
 import struct
-import time
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -22,10 +22,8 @@ from ...store.location import default_stores, is_in_use, move_store, services_on
 from ..shared_config import document
 from ..shared_config.storage import ConfigFile
 from .host import Link
-from .instance import Instance
+from .instance import Instance, drain
 
-STOP_TIMEOUT_S = 30.0  # twice what the unit allows
-_POLL_S = 0.1
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 
 
@@ -42,24 +40,20 @@ class Predecessor:
 
     def hand_over(self, instance: Instance) -> None:
         """Stop the earlier daemon, and move its store to the instance. Raises :class:`StartError` or OSError."""
-        if self.daemon is not None:
-            self.daemon.ask("drain")
-            until = time.monotonic() + STOP_TIMEOUT_S
-            while self.daemon.path.exists() or (self.store is not None and is_in_use(self.store)):
-                if time.monotonic() > until:
-                    raise StartError(f"the running ddhcp (process {self.pid}) does not stop; end it, and try again")
-                time.sleep(_POLL_S)
+        if self.daemon is not None and not drain(self.daemon, self.store):
+            raise StartError(f"the running ddhcp (process {self.pid}) does not stop; end it, and try again")
         if self.store is not None and self.store != instance.store:
             move_store(self.store, instance.store)
 
 
-def find_predecessor(instance: Instance, link: Link) -> Predecessor:
+def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
     """Collect what to carry over, and change nothing. Raises :class:`StartError` if something would be lost."""
-    name = link.interface.name
-    if others := [each for each in services_on(name) if each != instance.name]:
-        raise StartError(
-            f"{Instance(others[0]).config} serves {name} already; to convert it, add --instance {others[0]}"
-        )
+    names = [link.interface.name for link in links]
+    for name in names:
+        if others := [each for each in services_on(name) if each != instance.name]:
+            raise StartError(
+                f"{Instance(others[0]).config} serves {name} already; to convert it, add --instance {others[0]}"
+            )
     found = Predecessor()
     if instance.config.exists():
         _read_file(instance.config, found)
@@ -67,12 +61,16 @@ def find_predecessor(instance: Instance, link: Link) -> Predecessor:
         found.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
     for daemon in (instance.daemon, Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)):
         status = _status(daemon)
-        if status is not None and (daemon.path == instance.daemon.path or name in _interfaces(status)):
-            if len(_interfaces(status)) > 1 and not instance.config.exists():
-                raise StartError(f"the running ddhcp serves several interfaces; put its settings in {instance.config}")
+        if status is not None and (daemon.path == instance.daemon.path or not _interfaces(status).isdisjoint(names)):
+            if (
+                daemon.path != instance.daemon.path
+                and _interfaces(status) - set(names)
+                and not instance.config.exists()
+            ):
+                raise StartError("the running ddhcp serves several interfaces; name each with -c")
             _read_daemon(daemon, found)
             break
-    found.store = found.store or _stopped_store(instance, link, found.settings.get(schema.STORE_PATH.key))
+    found.store = found.store or _stopped_store(instance, links[0], found.settings.get(schema.STORE_PATH.key))
     if found.store not in (None, instance.store) and instance.store.exists():
         raise StartError(f"there are two lease stores, {found.store} and {instance.store}; remove the outdated one")
     found.policy = {**ConfigFile(found.store).load().values, **found.policy}
@@ -96,8 +94,8 @@ def _status(daemon: Daemon) -> Object | None:
         return None
 
 
-def _interfaces(status: Object) -> list[str]:
-    return [*status["client_interfaces"], *status["clients_missing"]]
+def _interfaces(status: Object) -> set[str]:
+    return {*status["client_interfaces"], *status["clients_missing"]}
 
 
 def _read_daemon(daemon: Daemon, found: Predecessor) -> None:

@@ -24,24 +24,39 @@ def lacks_policy(status: Object) -> bool:
     return any(problem["name"] == "policy-missing" for problem in status["problems"])
 
 
+def held_back(status: Object) -> list[str]:
+    """Return what a daemon's status says about the interfaces on which a foreign DHCP server answers."""
+    return [problem["text"] for problem in status["problems"] if problem["name"] == "interface-held-back"]
+
+
 def collect(instance: Instance, settings: Settings, link: Link, status: Object, *, has_unit: bool) -> Object:
     """Return the result as ``--json`` prints it."""
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
     subnets = instance.daemon.ask("subnets")["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask("peers")["peers"]
+    own: Object = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), {})
+    flags = {" --answer-dns": settings[names.LISTEN], " --tls": settings[schema.HTTP_CERT_FILE]}
     return {
         "serving": status["health"] != FAILING,
         "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
         "interface": link.interface.name,
         "network": str(link.network),
-        "ranges": [each for subnet in subnets if subnet["network"] == str(link.network) for each in subnet["ranges"]],
+        "ranges": own.get("ranges", []),
+        "routers": own.get("routers", []),
+        "dns_servers": own.get("dns_servers", []),
+        "further_subnets": [
+            {name: subnet[name] for name in ("network", "ranges", "interfaces")}
+            for subnet in subnets
+            if subnet["interfaces"] and subnet is not own
+        ],
         "peers": [peer["name"] or peer["address"] for peer in peers if peer["state"] == "up"],
         "config": str(instance.config),
         "unit": instance.unit if has_unit else None,
         "dashboard": _dashboard(instance, settings, link),
         "dns": list(settings[names.LISTEN]),
         "join_token": token,
-        "join_command": f"ddhcp join {link.address.ip} {token}" + (" --answer-dns" if settings[names.LISTEN] else ""),
+        "join_command": f"ddhcp join {link.address.ip} {token}"
+        + "".join(flag for flag, is_on in flags.items() if is_on),
     }
 
 
@@ -63,9 +78,13 @@ def text(result: Object, *, with_join_command: bool) -> str:
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
     peers = f", together with {', '.join(result['peers'])}" if result["peers"] else ""
     paragraphs = [f"Serving {result['network']}{ranges} on {result['interface']}{peers}."]
+    paragraphs += [f"Also serving {x['network']} on {', '.join(x['interfaces'])}." for x in result["further_subnets"]]
     if not result["serving"]:
         paragraphs = ["ddhcp runs, but serves no clients yet.", *result["problems"]]
     lines = ["", *(textwrap.fill(each, _COLUMNS, break_on_hyphens=False) for each in paragraphs), ""]
+    if result["serving"]:
+        lines.append(f"Router     {', '.join(result['routers']) or 'none'}")
+        lines.append(f"Resolvers  {', '.join(result['dns_servers']) or 'none'}")
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
     if result["dns"]:

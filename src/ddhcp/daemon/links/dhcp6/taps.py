@@ -34,14 +34,16 @@ NEXT_HEADER_AT: Final = 6  # in the IPv6 header
 PAYLOAD_AT: Final = 40
 
 
-def open_tap(name: str, tests: Sequence[Test], size: int, *, sees_outgoing: bool) -> socket.socket:
-    """Open a socket for the first ``size`` bytes of the IPv6 packets on an interface that pass all ``tests``.
+def open_tap(
+    name: str, tests: Sequence[Test], size: int, *, sees_outgoing: bool, protocol: int = _ETH_P_IPV6
+) -> socket.socket:
+    """Open a socket for the first ``size`` bytes of the IP packets on an interface that pass all ``tests``.
 
     It is bound to all protocols, because only such sockets get a frame before the IPv6 stack does. Raises OSError.
     """
     tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)  # deaf until it is bound
     try:
-        code = _compile([(_WORD, _PROTOCOL_AT, _ETH_P_IPV6, True), *tests], size)
+        code = _compile([(_WORD, _PROTOCOL_AT, protocol, True), *tests], size)
         _handle, address = mmsg.pin(code)
         tap.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, _PROGRAM.pack(len(code) // _INSTRUCTION.size, address))
         if not sees_outgoing:

@@ -1,0 +1,145 @@
+"""Find the interfaces that have an address in a subnet, and hold back where a foreign DHCP server answers.
+
+Nobody has named such an interface, so it may be a network that another server still serves.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address
+from typing import Any, Final, Protocol
+
+from ...core import Node
+from ...core.policy import Network, Policy, finder
+from ...settings.schema import MAX_CLIENT_INTERFACES
+from ...system.clock import boot_time
+from ..logs.event_log import EventLog
+from ..runtime.deferred import Deferred
+from .interfaces import Interface, get_interface, host_addresses
+from .other_servers import find_dhcp_servers
+
+ASK_AGAIN_S: Final = 20.0  # so that service begins soon after the other server is switched off
+PEER_REPLY_S: Final = 1.0
+_UNNUMBERED: Final = {4: 31, 6: 127}  # prefixes of this length or longer have no room for clients
+
+Subnets = dict[int, set[int]]  # by IP version: positions in the policy's list
+
+
+class PeerAddresses(Protocol):
+    """The addresses from which the other nodes answer clients."""
+
+    def ask_for_addresses(self, now: float) -> None:
+        """Ask the running peers."""
+
+    def peer_addresses(self) -> Collection[object]:
+        """Return what they have replied."""
+
+
+@dataclass(slots=True)
+class _Candidate:
+    """What is known about DHCPv4 on an interface. Once it ``is_clear`` it stays so: a rogue server stops nothing."""
+
+    is_clear: bool = False
+    ask_at: float = 0.0
+    answered: list[IPv4Address] | None = None  # the servers that answered the last DISCOVER, until they are judged
+    judge_at: float = math.inf
+    foreign: list[IPv4Address] = field(default_factory=list)
+
+
+class AutoInterfaces:
+    """Implements ``auto-interfaces``. :meth:`follow` is due at :meth:`deadline`, and after a change of the policy."""
+
+    def __init__(
+        self, node: Node, log: EventLog, peers: PeerAddresses,
+        run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]], is_ipv6_only: Callable[[str], bool],
+    ) -> None:  # fmt: skip
+        self._node = node
+        self._log = log
+        self._peers = peers
+        self._run_in_thread = run_in_thread
+        self._is_ipv6_only = is_ipv6_only
+        self._candidates: dict[str, _Candidate] = {}
+        self._is_asking = False
+
+    def held_back(self) -> dict[str, tuple[str, ...]]:
+        """Return the foreign DHCP servers by the interface on which they answer."""
+        return {name: tuple(map(str, each.foreign)) for name, each in self._candidates.items() if each.foreign}
+
+    def deadline(self) -> float:
+        """Return when :meth:`follow` is next due."""
+        waiting = [each for each in self._candidates.values() if not each.is_clear]
+        return min((min(x.judge_at, math.inf if self._is_asking else x.ask_at) for x in waiting), default=math.inf)
+
+    def follow(self, listed: Sequence[str], now: float) -> dict[str, bool]:
+        """Return the interfaces to serve besides the ``listed`` ones, and whether each gets DHCPv4. Raises OSError."""
+        policy, before, self._candidates = self._node.config.policy, self._candidates, {}
+        found, to_ask = {}, []
+        for interface, subnets in _attached(policy, listed, before):
+            name, is_clear = interface.name, False
+            if subnets[4] and not self._is_ipv6_only(name):
+                candidate = self._candidates[name] = before.get(name) or _Candidate()
+                self._judge(name, candidate, [policy.subnets[each].network for each in subnets[4]], now)
+                is_clear = candidate.is_clear
+                if not is_clear and candidate.ask_at <= now and not self._is_asking:
+                    candidate.ask_at = now + (ASK_AGAIN_S if interface.is_up else PEER_REPLY_S)
+                    to_ask += [interface] if interface.is_up else []
+            if is_clear or subnets[6]:
+                found[name] = is_clear
+        if to_ask:
+            self._is_asking = True
+            self._run_in_thread(lambda: find_dhcp_servers(to_ask)).then(self._on_answers)
+        return found
+
+    def _on_answers(self, answers: dict[str, list[IPv4Address]] | Exception) -> None:
+        self._is_asking, now = False, boot_time()
+        if isinstance(answers, Exception):
+            raise answers
+        if any(answers.values()):
+            self._peers.ask_for_addresses(now)
+        for name in answers.keys() & self._candidates.keys():
+            candidate = self._candidates[name]
+            candidate.answered, candidate.judge_at = answers[name], now + (PEER_REPLY_S if answers[name] else 0.0)
+
+    def _judge(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
+        if candidate.is_clear:
+            return
+        if any(map(self._has_leases, networks)):  # its clients rely on this swarm already
+            candidate.is_clear, candidate.foreign = True, []
+        elif candidate.judge_at <= now:
+            ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
+            foreign = [each for each in candidate.answered or () if each not in ours]
+            if foreign and foreign != candidate.foreign:
+                fields = {"interface": name, "servers": ",".join(map(str, foreign))}
+                self._log.write(logging.WARNING, "interface-held-back", fields)
+            candidate.is_clear, candidate.foreign, candidate.judge_at = not foreign, foreign, math.inf
+
+    def _has_leases(self, network: Network) -> bool:
+        leases = self._node.inspect.leases
+        firsts = (leases(network.prefix, 1, lambda x: x.state == "leased", copies=each)[0] for each in (False, True))
+        return any(lease.address in network for found in firsts for lease in found)
+
+
+def _attached(policy: Policy, listed: Sequence[str], known: Collection[str]) -> Iterator[tuple[Interface, Subnets]]:
+    """Yield each further Ethernet interface with the subnets that no earlier one has.
+
+    One interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
+    """
+    subnet_at, slots = finder([subnet.network for subnet in policy.subnets]), policy.slots
+    by_name: dict[str, Subnets] = {}
+    for name, address in host_addresses():
+        number = int(address.ip)
+        position = subnet_at(number) if address.version == 4 else slots.subnet_at(number) if slots else None
+        if position is not None and address.network.prefixlen < _UNNUMBERED[address.version]:
+            by_name.setdefault(name, {4: set(), 6: set()})[address.version].add(position)
+    taken: Subnets = {v: {x for name in listed if name in by_name for x in by_name[name][v]} for v in (4, 6)}
+    others = (get_interface(name) for name in by_name if name not in listed)
+    ethernets = [each for each in others if each is not None and any(each.mac)]
+    ethernets.sort(key=lambda each: (not each.is_up, bool(each.parent), each.name not in known, each.index))
+    for interface in ethernets[: max(0, MAX_CLIENT_INTERFACES - len(listed))]:
+        subnets = {version: positions - taken[version] for version, positions in by_name[interface.name].items()}
+        if any(subnets.values()):
+            taken = {version: taken[version] | subnets[version] for version in taken}
+            yield interface, subnets

@@ -1,0 +1,35 @@
+"""Changes single values in a server's own file, and keeps the operator's layout and comments."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from ...console.errors import StartError
+from ...settings import Settings, combine, parse
+from ...settings.line_numbers import lines_of_keys
+from ...settings.value_types import toml
+
+
+def with_values(text: str, values: Mapping[str, object], source: str) -> str:
+    """Return the file's text with ``values``, whose keys read TABLE.NAME. Raises :class:`StartError`."""
+    for key, value in values.items():
+        text = _with_value(text, key, toml(value))
+    try:
+        combine(parse(text.encode(), source), Settings())
+    except StartError:
+        wanted = "; ".join(f"{key} = {toml(value)}" for key, value in values.items())
+        raise StartError(f"cannot edit {source}; set this there yourself, and restart the server: {wanted}") from None
+    return text
+
+
+def _with_value(text: str, key: str, value: str) -> str:
+    (table, name), lines, numbers = key.split("."), text.split("\n"), lines_of_keys(text)
+    if (table, name) in numbers:
+        at = numbers[table, name] - 1
+        lines[at] = f"{lines[at].partition('=')[0]}= {value}"
+    elif (table,) in numbers and re.match(r"\s*\[", lines[numbers[table,] - 1]):
+        lines.insert(numbers[table,], f"{name} = {value}")
+    else:  # before the first table, which would otherwise own the key
+        lines.insert(numbers.get((table,), min(numbers.values(), default=1)) - 1, f"{key} = {value}")
+    return "\n".join(lines)

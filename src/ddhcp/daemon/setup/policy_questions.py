@@ -1,0 +1,74 @@
+"""Completes the flags of ``ddhcp init`` to a first policy, by asking or from this machine's own settings."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from typing import Any
+
+from ...settings import names
+from ...settings.addresses import RANGE, AddressRange
+from ...store.location import leased_span
+from . import first_policy
+from .arguments import addresses
+from .dialogue import Dialogue
+from .first_policy import Served
+from .host import Link, choose_resolvers
+from .ipv6_offer import with_ipv6
+from .predecessor import Predecessor
+
+
+def choose_policy(
+    options: argparse.Namespace, dialogue: Dialogue, links: Sequence[Link], earlier: Predecessor
+) -> tuple[str, bool]:
+    """Return the policy as TOML, and whether the operator has named a domain to answer DNS queries for."""
+    is_new, by_network = first_policy.is_blank(earlier.policy), dict[object, Link]()
+    for link in links:
+        by_network.setdefault(link.network, link)
+    served = [_given(options, link) for link in by_network.values()]
+    servers, lease_time, domain = options.dns, options.lease_time, options.domain
+    if is_new:
+        leased = leased_span(earlier.store) if earlier.store else ()
+        served = [_completed(each, by_network[each.network], leased, dialogue) for each in served]
+        if not servers:
+            usual = choose_resolvers(links[0], served[0].routers)
+            servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
+        if not servers:
+            dialogue.warn("found no resolver for clients. To name one: ddhcpctl config set dns-servers=ADDRESS")
+        lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
+    if not domain and names.DOMAIN.key not in earlier.policy:
+        question = "Domain in which to answer DNS for the clients, such as home.arpa"
+        domain = dialogue.ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
+    values = {
+        names.DOMAIN.key: domain,
+        first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
+        first_policy.LEASE_TIME: lease_time,
+    }
+    policy = first_policy.compose(earlier.policy, served, values)
+    if not any(key.startswith("subnet ") and ":" in key for key in earlier.policy):
+        policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
+    return policy, bool(domain)
+
+
+def _given(options: argparse.Namespace, link: Link) -> Served:
+    ranges = [each for each in options.range or () if each.first in link.network]
+    return Served(link.network, ranges, [each for each in options.router or () if each in link.network])
+
+
+def _completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialogue) -> Served:
+    def read_range(text: str) -> list[AddressRange]:
+        first_policy.require_within([link.network], found := [RANGE.parse(text)], ())
+        return found
+
+    def read_routers(text: str) -> list[Any]:
+        found: list[Any] = addresses(text)
+        first_policy.require_within([link.network], (), found)
+        return found
+
+    dialogue.say(f"Setting up DHCP for {link.network} on {link.interface.name}.")
+    usual = first_policy.default_range(link.network, leased)
+    ranges = given.ranges or dialogue.ask("Addresses to lease", str(usual), read_range)
+    routers = given.routers or dialogue.ask("Router", ", ".join(map(str, link.routers)), read_routers)
+    if not routers:
+        dialogue.warn(f"clients in {link.network} get no router. Name one in the dashboard, or: ddhcpctl config edit")
+    return Served(link.network, ranges, routers)

@@ -1,0 +1,79 @@
+"""DNS answers and TLS, which the set-up commands switch on in their first run or in any later one."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...settings import Settings, load, names, schema
+from ...settings.toml_syntax import decode
+from ..http.tls import server_context
+from . import local_file
+from .host import Link
+from .instance import Instance, write_file
+
+CERTIFICATE_DAYS = 3650  # nobody is reminded to renew a self-signed certificate
+_CERTIFICATE, _PRIVATE_KEY = "crt", "crt-key"
+
+
+def wanted_settings(
+    options: argparse.Namespace, instance: Instance, link: Link, current: Settings, *, answers_dns: bool
+) -> dict[str, object]:
+    """Return the values that the flags change in the ``current`` settings. Raises :class:`StartError`."""
+    values: dict[str, object] = {}
+    if answers_dns and not current[names.LISTEN]:
+        values[names.LISTEN.key] = f"{link.address.ip}:{names.SUGGESTED_PORT}"
+    if options.tls_key and not options.tls_cert:
+        raise StartError("--tls-key needs --tls-cert")
+    if options.tls_cert:  # not resolved, since a renewal may replace a symbolic link
+        files = [str(Path(each).absolute()) for each in (options.tls_cert, options.tls_key or options.tls_cert)]
+        server_context(*files)
+    elif options.tls and current[schema.HTTP_CERT_FILE] is None:
+        files = [str(instance.file(each)) for each in (_CERTIFICATE, _PRIVATE_KEY)]
+    else:
+        return values
+    if current[schema.HTTP_LISTEN] is None:
+        raise StartError(f"this server has no dashboard to encrypt; set http.listen in {instance.config}")
+    pairs = zip((schema.HTTP_CERT_FILE, schema.HTTP_KEY_FILE), files, strict=True)
+    return values | {setting.key: file for setting, file in pairs if current[setting] != file}
+
+
+def provide_certificate(instance: Instance, link: Link, values: dict[str, object]) -> None:
+    """Create the self-signed certificate, if ``values`` name it and it is missing. Raises :class:`StartError`."""
+    if (
+        values.get(schema.HTTP_CERT_FILE.key) != str(instance.file(_CERTIFICATE))
+        or instance.file(_CERTIFICATE).exists()
+    ):
+        return
+    host = re.sub("[^A-Za-z0-9.-]", "-", socket.gethostname()) or "ddhcp"
+    with tempfile.TemporaryDirectory() as directory:
+        command = (
+            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+            "-days", str(CERTIFICATE_DAYS), "-subj", f"/CN={host}",
+            "-addext", f"subjectAltName=IP:{link.address.ip},DNS:{host}", "-out", _CERTIFICATE, "-keyout", _PRIVATE_KEY,
+        )  # fmt: skip
+        try:
+            subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+        except (OSError, subprocess.CalledProcessError):
+            raise StartError("openssl made no certificate; install it, or give your own with --tls-cert") from None
+        for name in (_PRIVATE_KEY, _CERTIFICATE):
+            write_file(instance.file(name), Path(directory, name).read_bytes())
+
+
+def restart_with(instance: Instance, values: dict[str, object], *, has_unit: bool) -> None:
+    """Put ``values`` into the server's file, and restart it. After a failure it runs as before."""
+    original, store = instance.config.read_bytes(), load(instance.config)[schema.STORE_PATH]
+    changed = local_file.with_values(decode(original), values, str(instance.config))
+    instance.stop(Path(store) if store else instance.store, has_unit=has_unit)
+    write_file(instance.config, changed.encode())
+    try:
+        instance.start(has_unit=has_unit)
+    except StartError as error:
+        write_file(instance.config, original)
+        instance.start(has_unit=has_unit)
+        raise StartError(f"{error}\nnothing was changed, and the server runs as before") from None
