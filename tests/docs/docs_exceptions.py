@@ -10,17 +10,13 @@ CI_AFTER = "CI runs it after the tests"
 ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
 ENGINE = "tests/packaging/test_container.py runs the compose file with Podman"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
-JOINS = "it needs a second host; tests/netns/test_setup.py joins one"
 ANSIBLE = "tests/netns/test_automation.py takes it from the page and runs it against a pair"
 CLUSTER = "it needs a cluster; tests/netns/test_automation.py gives the manifest to an API server"
 TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
 NOT_RUN = {
-    "ssh NODE ddhcpctl key import < /etc/ddhcp/swarm.key": SECOND_HOST,
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
-    "ddhcp join 192.168.1.2 ddhcp1.TOKEN": JOINS,
-    "ssh NODE ddhcp join 192.168.1.2 < /root/join.token": JOINS,
     "make test": RECURSIVE,
     "make test-all": RECURSIVE,
     "make check": RECURSIVE,
@@ -91,6 +87,7 @@ NOT_RUN = {
 
 # Replacements that finish sooner, or at all.
 RUN_INSTEAD = {
+    "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
     "ddhcp-sim --seeds 1000 --jobs 4": "ddhcp-sim --seeds 2 --jobs 2",
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",

@@ -54,6 +54,11 @@ def script(page: Path) -> str:
     return f"{commands(page)}\n{adapted(support_script('inline', page))}"
 
 
+def has_pair(page: Path) -> bool:
+    """Return whether a page's commands run on one of two servers that ``init`` and ``join`` set up."""
+    return "tests/docs/pair.sh" in support_script("setup", page)
+
+
 WITH_COMMANDS = [page for page in PAGES if script(page).strip()]
 
 
@@ -62,7 +67,7 @@ WITH_COMMANDS = [page for page in PAGES if script(page).strip()]
 @pytest.mark.parametrize("page", WITH_COMMANDS, ids=pages.name)
 def test_the_commands_of_a_page_work(page: Path, tmp_path: Path) -> None:
     """Each page runs in namespaces set up by ``machine.sh``, under systemd if it uses systemctl."""
-    whole = f"set -eux\n{support_script('setup', page)}\n{script(page)}"
+    whole = f"set -eux\n{support_script('setup', page)}\n{script(page)}\n{'pair_serves' if has_pair(page) else ''}"
     environment = {**os.environ, "WORK": str(tmp_path), "ROOT": str(ROOT), "PYTHON": sys.executable, "COLUMNS": "80"}
     if re.search(r"\bsystemctl ", whole):
         environment["INIT"] = "systemd"

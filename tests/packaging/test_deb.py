@@ -316,7 +316,8 @@ def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     assert not machine.path("/usr/bin/ddhcp").exists()
     if machine.is_booted:
         assert state(machine)[0] == "inactive"
-    machine.run("dpkg", "--purge", "ddhcp")
+    machine.path("/var/lib/ddhcp/mesh").mkdir(exist_ok=True)
+    assert "ranges, options and reservations" in machine.run("dpkg", "--purge", "ddhcp")
     assert not machine.path("/var/lib/ddhcp").exists()
     assert list(machine.path("/etc/systemd/system").glob("*.wants/ddhcp@*")) == []
     assert machine.path("/etc/ddhcp/mesh.toml").exists()

@@ -1,10 +1,17 @@
-[ -d /run/systemd/system ] || exit 0
-man ddhcp
-man ddhcp.toml
-man ddhcpctl
-systemd-analyze security ddhcp@mesh
-journalctl DDHCP_EVENT=lease-refused DDHCP_MAC=02:00:5E:10:00:01
+second $(ddhcp init --json | field join_command)
+if [ -d /run/systemd/system ]; then
+    man ddhcp
+    man ddhcp.toml
+    man ddhcpctl
+    systemd-analyze security ddhcp@lan
+    journalctl DDHCP_EVENT=lease-refused DDHCP_MAC=02:00:5E:10:00:01
+    chmod 600 /etc/ddhcp/lan.key
+    ddhcp --check-config /etc/ddhcp/lan.toml 2>&1 | grep "as user ddhcp.*lan.key.*chmod 640"
+    chmod 640 /etc/ddhcp/lan.key
+fi
 ddhcpctl events
 ddhcpctl leases --json
-ddhcpctl -C mesh status
+ddhcpctl -C lan status
 ddhcpctl drain
+while systemctl is-active ddhcp@lan; do sleep 0.1; done
+systemctl start ddhcp@lan

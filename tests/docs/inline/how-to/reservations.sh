@@ -1,6 +1,3 @@
 ddhcpctl reserve 192.168.1.20
-# The printer gets its address.
-printf '#!/bin/sh\nset\n' >/tmp/ddhcp-docs/show
-chmod +x /tmp/ddhcp-docs/show
-ip link set far-lan0 address 02:00:5e:10:00:01
-udhcpc -i far-lan0 -f -q -n -t 20 -T 1 -s /tmp/ddhcp-docs/show | grep "ip='192.168.1.9'"
+MAC=02:00:5e:10:00:01 lease eth0 | grep "^ip='192.168.1.9'"
+lease eth0 -V snom320 | grep -E "^ip='192.168.1.(6[4-9]|[78][0-9]|9[0-5])'"

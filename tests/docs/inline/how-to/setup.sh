@@ -1,5 +1,10 @@
 [ ! -d /run/systemd/system ] || systemctl is-enabled ddhcp@lan
 ddhcp join --help
+ddhcp init
+for host in 2 3; do
+    eventually sh -c "dig +short -p 1053 @192.168.1.$host second.home.arpa | grep 192.168.1.3"
+done
+curl --fail --noproxy '*' --cacert /etc/ddhcp/lan.crt https://192.168.1.2:8067/healthz
 ddhcpctl drain
 while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done
 ddhcp -d -F /etc/ddhcp/lan.toml

@@ -1,6 +1,10 @@
-# A LAN server, with a client interface at the far end of its link.
-ip link set lan0 name eth0
-ip address add 192.168.1.2/24 dev eth0
-ip link set eth0 up
-printf 'server-interface = "eth0"\nclient-interfaces = ["eth0"]\nnetwork = "192.168.1.0/24"\n' >/etc/ddhcp/lan.toml
-ddhcp -d -L -t 2 -F /etc/ddhcp/lan.toml --store memory
+. "$ROOT/tests/docs/pair.sh"
+make_pair
+cd "$WORK"
+# An IPv6 subnet, and the boot server's addresses and files.
+ip address add 2001:db8:1::5/64 dev eth0 nodad
+ip address add 192.168.1.5/24 dev eth0
+outside ip address add 2001:db8:1::1/64 dev eth0 nodad
+printf '[[subnet]]\nnetwork = "2001:db8:1::/64"\n' | ddhcpctl config merge -
+mkdir -p -m 755 /var/lib/tftpboot
+echo loader >/var/lib/tftpboot/ipxe.efi

@@ -1,4 +1,4 @@
-ip link set lan0 name eth0
-ip address add 192.168.1.2/24 dev eth0
-ip link set eth0 up
+. "$ROOT/tests/docs/pair.sh"
+make_pair
 cd "$WORK"
+export EDITOR="sed -i s/12h/8h/"

@@ -1,6 +1,6 @@
-# A server of a LAN, before the VLANs are configured.
-ip link set lan0 name eth0
-ip address add 192.168.1.2/24 dev eth0
-ip link set eth0 up
-printf 'server-interface = "eth0"\nclient-interfaces = ["eth0"]\n' >/etc/ddhcp/lan.toml
-ddhcp -d -L -t 2 -F /etc/ddhcp/lan.toml --store memory
+. "$ROOT/tests/docs/pair.sh"
+make_pair
+add_network eth0.20 10.20.0 24
+add_network eth0.30 172.16.5 28
+SERVED="eth0 eth0.20"
+cd "$WORK"

@@ -1,0 +1,1 @@
+ddhcpctl leases | grep laptop
