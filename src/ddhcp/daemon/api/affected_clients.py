@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import cached_property
 from ipaddress import IPv4Network, ip_network
 from typing import Any, Final
 
+from ...core import Node
 from ...core.policy import Network, Reservation
 from ...core.state.address_plan import AddressPlan
 from ...primitives.identifiers import Address
@@ -32,16 +33,16 @@ def may_take_addresses(keys: Iterable[str]) -> bool:
 
 
 class _Entitlement:
-    """What one configuration says about the holder of a lease. ``links``: the networks of the client links."""
+    """What one configuration says about the holder of a lease, on the links of ``node``."""
 
-    def __init__(self, effective: Effective, links: Sequence[IPv4Network]) -> None:
+    def __init__(self, effective: Effective, node: Node) -> None:
         self._effective = effective
-        self._links = links
+        self.policy = node.with_link_prefixes(effective.config.policy)
+        self._links = [IPv4Network(each.network) for each in node.client_networks()]
 
     @cached_property
     def _plan(self) -> AddressPlan:
-        settings, config = self._effective.settings, self._effective.config
-        policy = config.policy
+        settings, config, policy = self._effective.settings, self._effective.config, self.policy
         if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
             return AddressPlan(config.pool, replace(policy, serves_prefix=False))
         taken = [each.network for each in policy.subnets]
@@ -52,7 +53,7 @@ class _Entitlement:
 
     def classes(self, row: Row) -> frozenset[str] | None:
         """Return the classes that may have the lease's address, empty for all; None if its client may not."""
-        plan, policy = self._plan, self._effective.config.policy
+        plan, policy = self._plan, self.policy
         mac, address = bytes.fromhex((row["mac"] or "").replace(":", "")), self._address(row)
         hosts = policy.hosts.with_mac(mac)
         scope = None if address is None else plan.scope_at(address)
@@ -83,11 +84,10 @@ class AffectedClients:
     """
 
     def __init__(
-        self, before: Effective, after: Effective, links: Sequence[IPv4Network], leases: ListLeases,
-        background: Background,
-    ) -> None:  # fmt: skip
-        self._before, self._after = _Entitlement(before, links), _Entitlement(after, links)
-        self._families = (4, 6) if before.config.policy.subnets6 else (4,)
+        self, before: Effective, after: Effective, node: Node, leases: ListLeases, background: Background
+    ) -> None:
+        self._before, self._after = _Entitlement(before, node), _Entitlement(after, node)
+        self._families = (4, 6) if self._before.policy.subnets6 else (4,)
         self._leases = leases
         self._background = background
 

@@ -107,8 +107,7 @@ class ConfigCommands:
     def _count_clients(self, edit: Edit) -> Deferred[int]:
         if edit.configurations is None or not may_take_addresses(edit.changes):
             return settled(0)
-        links = [IPv4Network(each.network) for each in self._node.client_networks()]
-        return AffectedClients(*edit.configurations, links, self._leases, self.manager.runtime.background).count()
+        return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).count()
 
     def _outcome(self, edit: Edit) -> Answer:
         shared = self.manager.shared

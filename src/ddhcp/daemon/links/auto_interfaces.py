@@ -127,11 +127,17 @@ def _attached(policy: Policy, listed: Sequence[str], known: Collection[str]) -> 
 
     One interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
     """
-    subnet_at, slots = finder([subnet.network for subnet in policy.subnets]), policy.slots
+
+    def subnet6_at(address: int) -> int | None:
+        """Leave out a followed prefix, which is a subnet only because its interface is served."""
+        found = None if policy.slots is None else policy.slots.subnet_at(address)
+        return None if found is None or policy.subnets6[found].is_followed else found
+
+    subnet_at = finder([subnet.network for subnet in policy.subnets])
     by_name: dict[str, Subnets] = {}
     for name, address in host_addresses():
         number = int(address.ip)
-        position = subnet_at(number) if address.version == 4 else slots.subnet_at(number) if slots else None
+        position = subnet_at(number) if address.version == 4 else subnet6_at(number)
         if position is not None and address.network.prefixlen < _UNNUMBERED[address.version]:
             by_name.setdefault(name, {4: set(), 6: set()})[address.version].add(position)
     taken: Subnets = {v: {x for name in listed if name in by_name for x in by_name[name][v]} for v in (4, 6)}

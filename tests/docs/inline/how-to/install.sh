@@ -15,3 +15,9 @@ ddhcpctl -C lan status
 ddhcpctl drain
 while systemctl is-active ddhcp@lan; do sleep 0.1; done
 systemctl start ddhcp@lan
+# A second instance, from a file of its own.
+ip address add 10.0.0.1/20 dev lan0
+ip link set lan0 up
+printf 'server-interface = "eth1"\nclient-interfaces = ["lan0"]\n' >/etc/ddhcp/mesh.toml
+systemctl enable --now ddhcp@mesh
+systemctl reload ddhcp@mesh
