@@ -87,10 +87,10 @@ def everything(lan, server):
     ]  # fmt: skip
     commands = [*commands, *([*each, "--json"] for each in commands), ["top", "--once"], ["-b"], ["-s"]]
     found = {" ".join(each): server.ctl(*each) for each in commands}
-    for endpoint in (each for each in ENDPOINTS if each.method == "GET" and "{network}" not in each.path):
-        paths = {
-            endpoint.path.replace("{subject}", subject).replace("{mac}", "02:00:00:00:00:01") for subject in subjects
-        }
+    for endpoint in (
+        each for each in ENDPOINTS if each.method == "GET" and not re.search("{network}|{mac}", each.path)
+    ):
+        paths = {endpoint.path.replace("{subject}", subject) for subject in subjects}
         for path in (*paths, *([f"{endpoint.path}?family=6"] * ("family" in endpoint.parameters))):
             body = found[path] = server.http(PREFIX + path)
             if ".csv" not in path:

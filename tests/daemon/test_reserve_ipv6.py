@@ -74,3 +74,21 @@ def test_a_refused_address_changes_nothing(lan: ManagedLan6, address: str, messa
     lan.servers[0].ctl("reserve", MAC, ADDRESS)
     assert message in lan.servers[1].ctl("reserve", "02:00:00:00:00:02", address, status=2)
     assert reserved(lan) == [[None, ADDRESS, None]]
+
+
+def test_a_followed_prefix_takes_suffixes_and_is_not_edited_itself(lan: ManagedLan6) -> None:
+    attic, cellar = lan.servers
+    attic.ask("config-apply", toml='[[subnet]]\nnetwork = "::/64"\n', prune=True)
+    attic.ctl("reserve", MAC, "::9", "--name", "printer")
+    printer, laptop = lan.client(), lan.client()
+    assert printer.boot() == ["2001:db8:1::9"]
+    assert "reserves it for host printer" in " ".join(cellar.ctl("explain", "2001:db8:1::9").split())
+    assert "2001:db8:1::/64" in cellar.ctl("subnets")
+    held = laptop.boot()
+    cellar.ctl("reserve", laptop.duid.hex(":"))
+    assert {row[1] for row in reserved(lan)} == {"::9", held[0].replace("2001:db8:1:0:", "::")}
+    assert laptop.boot() == held
+    attic.ctl("reserve", "--remove", "::9")
+    assert len(reserved(lan)) == 1
+    with pytest.raises(ValueError, match="change the subnet ::/64"):
+        attic.ask("set-subnet", network="2001:db8:1::/64", lease_time=600)

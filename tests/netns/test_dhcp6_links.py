@@ -7,6 +7,7 @@ import math
 import selectors
 import socket
 import struct
+import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -181,7 +182,9 @@ def test_the_core_follows_the_interface(site: Site, driver: Driver) -> None:
 
 @pytest.mark.parametrize("address", ["::", "2001:db8:1::1"])
 def test_a_local_name_server_is_reported(site: Site, driver: Driver, address: str) -> None:
-    with site.udp(SERVER, address, 53):
+    with site.udp(SERVER, address, 53) as sock:  # the daemon's own sockets do not count
+        server = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[sock.fileno()])
+    with server:
         driver.step()
     driver.step()
     links = [event.link for event in driver.fed if isinstance(event, e.ClientLink6Up)]

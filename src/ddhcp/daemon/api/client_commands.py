@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
@@ -130,6 +130,8 @@ class ClientCommands:
             raise RequestError(f"{host.subnet} is no subnet of this swarm; see: ddhcpctl subnets")
         if isinstance(host.address, IPv4Address):
             require_reservable(self._node, host.address)
+        if isinstance(host.address, IPv6Address) and (suffix := self._hosts.as_reserved(host.address)) != host.address:
+            return replace(host, address=suffix, subnet=None)
         return host
 
     def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
@@ -165,6 +167,7 @@ class ClientCommands:
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
         mac, address, subnet = device_argument(arguments), reserved_argument(arguments), subnet_argument(arguments)
+        address = self._hosts.as_reserved(address) if isinstance(address, IPv6Address) else address
         shown = _rows_wanted(arguments)
 
         def make(shared: RecordMap) -> Changes:

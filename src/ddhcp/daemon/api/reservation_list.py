@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from ipaddress import IPv6Address
 from typing import Final, cast
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, dotted
-from ...core.ipv6.prefix import Prefix
+from ...core.ipv6.prefix import ANY_LINK, Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
@@ -40,7 +41,8 @@ class ReservationList:
         """Return the reservations in force that have this address, prefix, MAC address, DUID or name."""
         if (found := read_prefix(subject)) is not None:
             given = Prefix(int(found.network_address), found.prefixlen)
-            return [x for x in self._node.reservations() if given.first == x.address6 or given == x.prefix6]
+            firsts = (given.first, int(self.as_reserved(found.network_address)))
+            return [x for x in self._node.reservations() if x.address6 in firsts or given == x.prefix6]
         if (duid := read_duid(subject)) is not None:
             return [host for host in self._node.reservations() if duid in host.duids]
         address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
@@ -67,6 +69,11 @@ class ReservationList:
     def _subnets(self, address: int | None, only: Iterable[object]) -> list[str]:
         network = None if address is None else self._node.subnets.network_at(Address(address))
         return list(map(str, only if network is None else (network,)))
+
+    def as_reserved(self, address: IPv6Address) -> IPv6Address:
+        """Return an address as a reservation has it: in a followed prefix, which may change, just its suffix."""
+        is_followed = any(int(address) in each for each in self._node.config.policy.followed_prefixes())
+        return IPv6Address(int(address) & ANY_LINK.last) if is_followed else address
 
     def is_subnet(self, network: Network) -> bool:
         """Return whether a network is exactly that of a subnet."""
