@@ -8,14 +8,12 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace
-from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
 
 from ddhcp.core.pool import dotted
 from ddhcp.ctl.daemon_client import Daemon
-from ddhcp.settings.forwarding_rules import RESOLVERS, forwarding_rule
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
@@ -33,14 +31,6 @@ ADDRESSES = {"dnsmasq": "10.0.15.51", "unbound": "10.0.15.52", "BIND": "10.0.15.
 
 def rule_in_manual(resolver: str) -> str:
     return re.findall(rf"### Forward from {resolver}\n.*?```text\n(.*?)```", MANUAL, re.DOTALL)[0]
-
-
-@pytest.mark.parametrize("resolver", RESOLVERS)
-def test_the_manual_has_the_rule_that_the_commands_print(resolver: str) -> None:
-    servers = ["10.0.0.2:1053", "10.0.0.3:1053"]
-    assert rule_in_manual(resolver) == forwarding_rule(
-        resolver, ["home.example"], [IPv4Network("10.0.0.0/24")], servers
-    )
 
 
 def resolver_command(resolver: str, directory: Path) -> list[str]:

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
-from ....settings.forwarding_rules import reverse_zones
 from ..table import Name
+from .reverse_zones import reverse_zones
 from .wire import Labels
 
 Address = IPv4Address | IPv6Address

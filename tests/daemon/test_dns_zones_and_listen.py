@@ -1,4 +1,4 @@
-"""The DNS listen address, and the rules that forward queries to it."""
+"""The DNS listen address, and the reverse zones of subnets."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from ddhcp.settings.forwarding_rules import RESOLVERS, forwarding_rule, reverse_zones
+from ddhcp.daemon.names.answers.reverse_zones import reverse_zones
 from ddhcp.settings.names import parse_listen
 from ddhcp.settings.value_types import BadValue
 
@@ -27,9 +27,3 @@ def test_listen_addresses() -> None:
 )  # fmt: skip
 def test_reverse_zones_end_on_an_octet(network: str, zones: list[str]) -> None:
     assert reverse_zones([IPv4Network(network)]) == [f"{zone}.in-addr.arpa" for zone in zones]
-
-
-@pytest.mark.parametrize("resolver", RESOLVERS)
-def test_a_rule_names_every_domain_and_server(resolver: str) -> None:
-    rule = forwarding_rule(resolver, ["Home.Example.", "iot"], [IPv4Network("10.0.0.0/24")], ["10.0.0.2:54", "fd00::3"])
-    assert all(word in rule for word in ("home.example", "iot", "10.0.0.2", "54", "fd00::3"))
