@@ -139,7 +139,7 @@ def test_the_offers_are_the_same(lab: Lab, tmp_path: Path, server: str, text: st
     ours = list(map(result.offer, probes))
     for probe, old, new in zip(probes, theirs, ours, strict=True):
         assert old is not None
-        # Kea 2.2 offers a globally reserved address even in another subnet; later versions do not.
+        # Kea 2.2 offers a globally reserved address even in another subnet, where it cannot work.
         excused = "address" if probe.interface == "eth1" else ""
         assert not {key: each for key, each in differences(probe, old, new, result).items() if key != excused}, probe
     varying = ("address", "renewal-time", "rebinding-time")

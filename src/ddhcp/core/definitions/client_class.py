@@ -28,7 +28,9 @@ class Pattern:
     def matches(self, value: bytes) -> bool:
         """Return whether an option's value fits the pattern."""
         spare = len(value) - self.size
-        starts = range(0 if self.has_any_end else spare, (spare if self.has_any_start else 0) + 1) if spare >= 0 else ()
+        if spare < 0:
+            return False
+        starts = range(0 if self.has_any_end else spare, (spare if self.has_any_start else 0) + 1)
         return any(all(value.startswith(piece, start + at) for at, piece in self.pieces) for start in starts)
 
 

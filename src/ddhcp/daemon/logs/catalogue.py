@@ -225,8 +225,9 @@ EVENTS: tuple[LogEvent, ...] = (
         "Check `etcdctl alarm list` and `etcdctl member list`.", because="cause",
     ),
     _event(
-        "dhcp-port-shared", _W, "Another DHCP server has UDP port 67 open on all interfaces.",
-        "Make sure that it does not serve this client interface (dnsmasq: `no-dhcp-interface`).", interface=INTERFACE,
+        "dhcp-port-shared", _W, "Another DHCP server or a PXE proxy has UDP port 67 open too.",
+        "Make sure that it leases no addresses on this client interface (dnsmasq: `no-dhcp-interface`, or `proxy`).",
+        interface=INTERFACE,
     ),
     _event("registry-back", _W, "etcd is available again.", seconds="duration of the outage"),
     _event(
