@@ -267,6 +267,7 @@ CLIENTS = response(
             record(address=_NODE_ADDRESS, name=_NODE_NAME, why=_IDENTIFIER), "Peers with missing or stale data"
         ),
         missing_left_out=unsigned(),
+        taken_over=unsigned("Missing peers that are declared down or retired"),
         too_many_clients=boolean("Whether the list is truncated"),
     ),
 )
