@@ -46,6 +46,7 @@ def test_a_dry_run_of_any_change_changes_nothing(cluster, monkeypatch):
         ("DELETE", "/denied/{mac}"): (PHONE, None),
         ("PATCH", "/subnets/{network}"): ("10.0.0.0/20", {"lease_time": "1h"}),
         ("PUT", "/config"): ("", {"toml": 'dhcp.lease-time = "1h"'}),
+        ("POST", "/config/merge"): ("", {"toml": 'dhcp.lease-time = "1h"'}),
         ("PATCH", "/config"): ("", {"values": {"lease-time": "1h"}}),
         ("POST", "/config/restore"): ("", {"version": version}),
         ("POST", "/config/remove"): ("", {"keys": ["class phones"]}),
