@@ -74,6 +74,7 @@ class ConfigCommands:
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
         ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
+        A dry run always does.
         """
         dry_run = bool_argument(arguments, "dry_run")
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
@@ -88,7 +89,7 @@ class ConfigCommands:
             return make(shared)
 
         def report(edit: Edit) -> Deferred[Answer]:
-            if not counts_clients:
+            if not (counts_clients or dry_run):
                 return confirm(edit)
             return both(self._count_clients(edit), confirm(edit)).map(lambda x: x[1] | {"clients_affected": x[0]})
 

@@ -35,7 +35,7 @@ _NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
 _SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
 _LEASE_TIME = {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'}
 _NO_OTHER_KEYS = {"additionalProperties": False}
-_EDIT = {"base_version": unsigned("Refuse the change unless this is the current version")}
+_EDIT = {"base_version": unsigned("Refuse the change unless this is the current version", maximum=MAX_NUMBER)}
 _SOURCE = string("File name for error messages")
 
 ENDPOINTS = (
@@ -129,7 +129,7 @@ ENDPOINTS = (
     Endpoint("GET", HOSTS_CSV, spreadsheets.export_hosts, "Export the reservations", csv_file(), {"family": _FAMILY}),
     Endpoint(
         "POST", HOSTS_CSV, spreadsheets.import_hosts, "Add or change reservations on all nodes", responses.IMPORTED,
-        {"source": string("File name for error messages", maxLength=255, default="input")},
+        {"source": string("File name for error messages", maxLength=255, default="input"), **_EDIT},
         body=csv_file("Columns as in the export"), errors=(409,),
     ),
     Endpoint("GET", "/hosts/{mac}", Queries.host, "Get a device's reservations", responses.HOSTS, _DEVICE),
@@ -147,6 +147,7 @@ ENDPOINTS = (
             only=string("Fail rather than overwrite (new) or create (existing)", enum=list(ONLY)),
             replace=boolean("Clear the IPv4 address and the host name if they are omitted"),
             old_mac=string("Move the reservation from this MAC address"),
+            **_EDIT,
         ),
         errors=(409,),
     ),

@@ -15,13 +15,13 @@ from .queries import FAMILIES, Queries
 OMITTED = "ddhcp-omitted"  # a response header that says what an export lacks
 
 
-async def import_hosts(queries: Queries, *, data: bytes, source: str, dry_run: bool) -> dict[str, Any]:
+async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: object) -> dict[str, Any]:
     """Add or update reservations from a CSV file. A bad row changes nothing."""
     try:
         sheet = read_reservations(data, source)
     except CtlError as error:
         raise RequestError(str(error)) from None
-    answer = await queries.change("import-hosts", hosts=sheet.hosts, dry_run=dry_run)
+    answer = await queries.change("import-hosts", hosts=sheet.hosts, **edit)
     return answer | {"ignored_columns": sheet.ignored_columns}
 
 
