@@ -11,7 +11,8 @@ import pytest
 from test_api import Host
 
 from ddhcp.core import Pool
-from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.core import events as e
+from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.sim.disk import Disk
 from support.virtual_lan import FIRST_SERVER, VirtualLan
 
@@ -116,6 +117,14 @@ def test_a_nearly_full_range_in_a_larger_network_raises_an_alert(tmp_path: Path)
         pair.lan.renew(pair.lan.held)  # the last addresses of a range get short leases
         pair.scrape_for(1)
     pair.assert_firing("DdhcpPoolNearlyFull")
+
+
+def test_subnets_with_one_server_or_none_raise_alerts(tmp_path: Path) -> None:
+    vlans = tuple(Subnet(Network(0x0A140000 + (number << 8), 24)) for number in range(2))
+    pair = MonitoredPair(tmp_path, policy=Policy(subnets=vlans))
+    pair.lan.feed(0, e.ClientLinkUp(e.ClientLink("vlan0", 0x0A140002, 24, b"\x02\0\0\0\x02\0")))
+    pair.scrape_for(7)
+    pair.assert_firing("DdhcpSubnetNotRedundant", "DdhcpSubnetUnserved")
 
 
 def test_a_split_pair_raises_alerts_and_then_one_for_its_duplicates(tmp_path: Path) -> None:
