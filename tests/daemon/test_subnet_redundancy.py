@@ -20,7 +20,7 @@ from ddhcp.daemon.cluster import reports
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
 from ddhcp.daemon.links.own_addresses import OwnAddress
 from ddhcp.daemon.links.trial import Results
-from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c6
@@ -154,6 +154,17 @@ def test_dhcp6_clients_must_reach_both_servers(lan, network, relays):
     assert judged(lan, network)["state"] == "redundant"
 
 
+def test_a_server_without_an_interface_in_a_subnet_needs_the_relay(lan):
+    lan.edit(subnets=(BEHIND_RELAYS,))
+    lan.feed(0, e.ClientLinkUp(e.ClientLink("vlan0", 0x0A140009, 24, b"\x02\0\0\0\x02\0")))
+    compare(lan)
+    for number in range(3):
+        lan.feed(0, e.DhcpReceived("vlan0", say(c.DISCOVER, number + 1).encode(), 0, c.BROADCAST_ADDRESS))
+        lan.pass_time(2)
+    compare(lan)
+    assert "do not reach cellar: make the subnet's relay forward to it" in judged(lan, FAR)["text"]
+
+
 def test_a_server_that_has_not_heard_an_unlisted_dhcp6_relay_yet_is_unproven(lan):
     lan.edit(subnets6=(SUBNET, Subnet6(prefix(FAR6))))
     compare(lan)
@@ -239,6 +250,19 @@ def test_the_check_names_a_missing_router_unless_it_is_omitted_on_purpose(lan):
     assert findings() == {"no-router", "no-dns-server"}
     lan.edit(subnets=(replace(BEHIND_RELAYS, profile=Profile(options=options)),))
     assert not [each for each in lan.servers[0].ask("check")["findings"] if FAR in each["text"]]
+
+
+def test_any_number_of_checks_at_once_get_one_answer(lan):
+    answers = []
+    lan.servers[0].api.cluster.evidence.examine = lambda wanted: trial
+    trial = Deferred()
+    for _ in range(100):
+        lan.servers[0].api.answer({"command": "check"}).then(answers.append)
+    lan.pass_time(1)
+    trial.settle(Results({}, {}))
+    lan.pass_time(1)
+    assert answers == [answers[0]] * 100
+    assert answers[0]["servers"] == [{"name": name, "state": "checked"} for name in ("attic", "cellar")]
 
 
 def own(text, **state):

@@ -123,7 +123,7 @@ def test_servers_in_other_networks_are_told_to_name_each_other():
     lan.arrive(1)
     lan.run_for(10)
     (problem,) = stranger_problems(lan.nodes[0], lan.now)
-    assert 'swarm.peers = ["10.0.0.3"]' in problem.text
+    assert 'swarm.peers = ["10.0.0.3"], and allow UDP port 1236' in problem.text
 
 
 def test_separate_ranges_end_the_warning():

@@ -34,8 +34,20 @@ class Check:
         self._redundancy = redundancy
         self._problems = problems
         self._clock = clock
+        self._running: Deferred[Answer] | None = None
 
     def run(self) -> Deferred[Answer]:
+        """Return the answer to ``check``. Callers at the same time share one."""
+        running = self._running
+        if running is None:
+            running = self._running = self._start()
+            running.then(self._end)
+        return running
+
+    def _end(self, outcome: Answer | Exception) -> None:
+        self._running = None
+
+    def _start(self) -> Deferred[Answer]:
         """Find the servers that can take part, let each run its trial, and compare their reports."""
         evidence, clock = self._evidence, self._clock
         known = self._node.inspect.known_peers(clock())

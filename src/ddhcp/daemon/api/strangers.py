@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from ipaddress import ip_address, ip_network
 
 from ...core import Node, dotted
 from ...core.membership.strangers import StrangerView
@@ -11,14 +10,16 @@ from .health import MAX_NAMED, WARNING, Problem
 
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
+_ANY_PORTS = f"{_PORTS}, or for another network {_ROUTED_PORT},"
 _SAME_KEY = "Give both the same swarm.key-file."
 _CAUSES = {
     "no-key-here": f"It has a swarm key, and this node has none. {_SAME_KEY}",
     "no-key-there": f"This node has a swarm key, and that server has none. {_SAME_KEY}",
     "other-key": f"It has another swarm key. {_SAME_KEY}",
     "block-size": "It has another block size. Give both the same block-bits.",
-    "firewall-here": "It hears this node, but none of its messages arrive. Open {ports} in this machine's firewall.",
-    "firewall-there": "This node hears it, but is not heard. Open {ports} in that machine's firewall.",
+    "firewall-here": f"It hears this node, but none of its messages arrive. Open {_ANY_PORTS} in this machine's "
+    "firewall.",
+    "firewall-there": f"This node hears it, but is not heard. Open {_ANY_PORTS} in that machine's firewall.",
     "firewall": f"Neither hears the other. Open {_PORTS} in both firewalls, and check that the server interfaces are "
     "on one link that carries IPv6 multicast.",
     "no-route": "It is in another network, which multicast does not reach. Give both the same swarm.key-file, set "
@@ -30,17 +31,12 @@ _CAUSES = {
 def stranger_problems(node: Node, now: float) -> Iterator[Problem]:
     """Yield one problem for each of the first few strangers."""
     for stranger in node.service.strangers(now)[:MAX_NAMED]:
-        yield Problem("other-server", WARNING, _text(stranger, is_on_link=_is_on_link(node, stranger)))
+        yield Problem("other-server", WARNING, _text(stranger))
 
 
-def _is_on_link(node: Node, stranger: StrangerView) -> bool:
-    address = ip_address(stranger.server)
-    return address.is_link_local or any(address in ip_network(each.network) for each in node.client_networks())
-
-
-def _text(stranger: StrangerView, *, is_on_link: bool) -> str:
+def _text(stranger: StrangerView) -> str:
     example = f" (such as {dotted(stranger.address)})" if stranger.address else ""
-    advice = _CAUSES[stranger.cause].format(server=stranger.server, ports=_PORTS if is_on_link else _ROUTED_PORT)
+    advice = _CAUSES[stranger.cause].format(server=stranger.server)
     if not stranger.is_ddhcp:
         advice = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {advice[0].lower()}{advice[1:]}"
     return (

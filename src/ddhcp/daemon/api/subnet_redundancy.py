@@ -41,6 +41,7 @@ class Server:
     evidence: str | None = None
     at: float = -math.inf
     relay: str = ""
+    is_on_link: bool = True
 
 
 @dataclass(slots=True)
@@ -69,7 +70,7 @@ class Judgement:
             return ""
         if self.state == UNPROVEN:
             names = listed([server.name for server in self.servers if server.state == UNPROVEN])
-            test = "`ddhcpctl check` tests failover partners." if self.subnet.links else "A new client will show that."
+            test = "Between failover partners, the next client shows that, or `ddhcpctl check` on a common link."
             return f"It is not known whether clients' messages reach {names}. {test}"
         causes = [_cause(server, self.subnet) for server in self.servers if server.state not in (PROVEN, UNPROVEN)]
         return " ".join(causes[:MAX_NAMED]) or "Add a server with `ddhcp join`."
@@ -108,10 +109,11 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
             f"The replies of {name} do not arrive: let its firewall and switch port pass UDP from port {port} to "
             f"{client_port}, and run `ddhcpctl check`."
         )
-    if server.relay:
+    if server.relay or not server.is_on_link:
+        messages = f"Messages from relay {server.relay}" if server.relay else "Clients' messages"
         return (
-            f"Messages from relay {server.relay} do not reach {name}: make the relay forward to it, and allow UDP "
-            f"port {port} in its firewall."
+            f"{messages} do not reach {name}: make the subnet's relay forward to it, and allow UDP port {port} in its "
+            "firewall."
         )
     return (
         f"Clients' messages do not reach {name}: allow UDP port {port} from any address in its firewall, check its "
@@ -154,10 +156,10 @@ def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
     """Judge a server by its own report and those of its partners."""
     for other in others:
         if own.has_missed("", other.tried_at):
-            return Server(name, UNREACHED, BY_CHECK, other.tried_at)
+            return Server(name, UNREACHED, BY_CHECK, other.tried_at, is_on_link=own.is_on_link)
         for relay, at, thrice_since in other.paths:
             if own.has_missed(relay, thrice_since):
-                return Server(name, UNREACHED, BY_CLIENTS, at, relay)
+                return Server(name, UNREACHED, BY_CLIENTS, at, relay, own.is_on_link)
     trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
     if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
         return Server(name, SILENT, BY_CHECK, trials[0].tried_at)

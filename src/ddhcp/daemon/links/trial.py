@@ -30,6 +30,7 @@ MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
 MAX_ANSWERS: Final = 16  # per link
 DNS_PORT: Final = 53
+_SILENT: Final = "does not answer"
 
 _ETH_P_IP: Final = 0x0800
 _ETH_P_IPV6: Final = 0x86DD
@@ -68,7 +69,7 @@ class Results:
     began_at: float = 0.0
 
 
-def examine(wanted: Examination, dns_port: int = DNS_PORT) -> Results:
+def examine(wanted: Examination) -> Results:
     """Send the trial requests and collect the replies. Blocks for ``DNS_WAIT_S`` at most."""
     results = Results({}, {})
     with contextlib.ExitStack() as stack:
@@ -78,14 +79,14 @@ def examine(wanted: Examination, dns_port: int = DNS_PORT) -> Results:
             with contextlib.suppress(OSError):  # it has just gone down, which the status reports
                 sends += _ask_link(link, results, stack, selector)
         for address in wanted.resolvers[:MAX_RESOLVERS]:
-            sends += _ask_resolver(address, dns_port, results, stack, selector)
+            sends += _ask_resolver(address, results, stack, selector)
         results.began_at = boot_time()
         for attempt in range(1, ATTEMPTS + 1):
             for send in sends:
                 with contextlib.suppress(OSError):
                     send()
             _receive(selector, results.began_at + attempt * REPEAT_S, lambda: True)
-        _receive(selector, results.began_at + DNS_WAIT_S, lambda: SILENT in results.resolvers.values())
+        _receive(selector, results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
     return results
 
 
@@ -167,11 +168,9 @@ def _sender6(frame: bytes, xid: int) -> Sender | None:
 
 # --- DNS ------------------------------------------------------------------------------------------
 
-SILENT: Final = "does not answer"
-
 
 def _ask_resolver(
-    address: str, port: int, results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
+    address: str, results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
 ) -> Iterator[Callable[[], object]]:
     parsed, number = ip_address(address), int.from_bytes(os.urandom(2))
     if parsed.is_loopback or parsed.is_unspecified or parsed.is_multicast:
@@ -179,11 +178,11 @@ def _ask_resolver(
         return
     if parsed.is_link_local:  # it means something else on each link
         return
-    results.resolvers[address] = SILENT
+    results.resolvers[address] = _SILENT
     try:
         family = socket.AF_INET if parsed.version == 4 else socket.AF_INET6
         sock = stack.enter_context(socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
-        sock.connect((address, port))
+        sock.connect((address, DNS_PORT))
     except OSError:
         results.resolvers[address] = "has no route"
         return
