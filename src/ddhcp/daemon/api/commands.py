@@ -129,7 +129,7 @@ class Api:
         self._started_at = time.time()
         self._commands: dict[str, Callable[[Arguments], Answer | Deferred[Answer]]] = {
             "status": lambda arguments: self._status()[0],
-            "check": self._check,
+            "check": lambda arguments: self._check.run(),
             "statistics": self._statistics,
             "blocks": self._blocks,
             "map": self._map,
@@ -184,6 +184,10 @@ class Api:
         cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
         cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self._status()[1]]
         return cluster
+
+    @cached_property
+    def _check(self) -> Check:
+        return Check(self._node, self.cluster.evidence, self._redundancy, lambda: self._status()[1], self._clock)
 
     @cached_property
     def _redundancy(self) -> SubnetRedundancy:
@@ -334,9 +338,6 @@ class Api:
             "statistics": self._host.statistics(),
         }
         return status, found
-
-    def _check(self, arguments: Arguments) -> Deferred[Answer]:
-        return Check(self._node, self.cluster.evidence, self._redundancy, lambda: self._status()[1], self._clock).run()
 
     def _statistics(self, arguments: Arguments) -> Answer:
         return {"statistics": self._host.statistics()}

@@ -23,7 +23,7 @@ from .requests import END, Requests
 
 ASK_EVERY_S: Final = 10.0
 SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
-TRIAL_S: Final = 4.0  # from a trial's first request to its last reply, at most
+TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
 TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
 MAX_PACKED_BYTES: Final = 1 << 19

@@ -25,7 +25,7 @@ from .interfaces import Interface, get_interface
 
 ATTEMPTS: Final = 3
 REPEAT_S: Final = 0.5
-DNS_WAIT_S: Final = 3.0  # a resolver with a cold cache takes longer than a DHCP server
+DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP server
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
 MAX_ANSWERS: Final = 16  # per link

@@ -107,11 +107,21 @@ class _Setup:
         if status["health"] != FAILING and summary.lacks_policy(status):
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
+        result["check"] = self._check() if result["serving"] else None
         if self._options.json:
             print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
         else:
             print(summary.text(result, with_join_command=not self._is_join))
         return 0 if result["serving"] else 1
+
+    def _check(self) -> Object | None:
+        """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
+        self._dialogue.say("Checking the servers and what clients are told ...")
+        try:
+            return self._instance.daemon.ask("check")
+        except CtlError as error:
+            self._dialogue.warn(f"the check did not run: {error}")
+            return None
 
     # --- a second run -----------------------------------------------------------------------------
 

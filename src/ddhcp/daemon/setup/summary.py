@@ -7,9 +7,11 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from ...ctl.daemon_client import Object
+from ...ctl.formatting import safe
 from ...settings import Settings, names, schema
 from ...settings.listen_address import ListenAddress, parse_listen
-from ..api.health import FAILING
+from ..api.health import FAILING, counted, listed
+from ..api.subnet_redundancy import REDUNDANT
 from ..process.start_notes import dashboard_url
 from ..process.swarm_keys import signing_secret
 from . import join_token
@@ -73,6 +75,17 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
     return dashboard_url(settings, address) + (f"#token={unnamed[0]}" if unnamed else "")
 
 
+def _check_lines(check: Object) -> list[str]:
+    proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
+    verdict = counted(len(check["findings"]), "finding") if check["findings"] else "no findings"
+    lines = [f"Redundant  {listed(proven)}"] if proven else []
+    lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
+    for each in check["findings"]:
+        paragraph = safe(f"{each['level']}: {each['text']}")
+        lines += ["", textwrap.fill(paragraph, _COLUMNS, break_on_hyphens=False)]
+    return lines
+
+
 def text(result: Object, *, with_join_command: bool) -> str:
     """Format the result for people. Addresses and commands stay on one line each, for copying."""
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
@@ -94,6 +107,8 @@ def text(result: Object, *, with_join_command: bool) -> str:
         lines.append(f"Service    {result['unit']}, starts at boot")
     else:
         lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
+    if result["check"]:
+        lines += _check_lines(result["check"])
     if with_join_command:
         lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]
         lines.append(f"  {result['join_command']}")
