@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from ..primitives.identifiers import Address
 from .address_set import AddressSet, Span
-from .definitions.client_class import KNOWN, ClientClass, Sent
+from .definitions.client_class import KNOWN, ClientClass, Pattern, Sent
 from .definitions.network import AddressRange, Network, finder, network_of
 from .definitions.profile import INFINITE_LEASE_S, MAX_LEASE_S, OWN_OPTIONS, OWN_OPTIONS6, Broadcast, Profile
 from .definitions.reservation import MAX_CLIENT_ID, Reservation, port_key
@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 __all__ = [
     "DEFAULT_DECLINE_PROBATION_S", "DEFAULT_MIN_LEASE_S", "DEFAULT_PROBE_TIMEOUT_S", "INFINITE_LEASE_S", "KNOWN",
     "LONGEST_GRANT_S", "MAX_CLIENT_ID", "MAX_LEASE_S", "MAX_PROBE_TIMEOUT_S", "OWN_OPTIONS", "OWN_OPTIONS6",
-    "AddressRange", "Broadcast", "ClientClass", "Conflicts", "Limits", "Network", "Policy", "PrefixPool", "Probe",
+    "AddressRange", "Broadcast", "ClientClass", "Conflicts", "Limits", "Network", "Pattern",
+    "Policy", "PrefixPool", "Probe",
     "Profile", "Reservation", "Sent", "Subnet", "Subnet6", "finder", "network_of", "port_key",
 ]  # fmt: skip
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TypeGuard
 
 from ..control_protocol.options import encode_given
-from ..core.definitions.client_class import Pattern, Sent
+from ..core.policy import Pattern, Sent
 from ..dhcp import BY_ENTERPRISE
 from ..dhcp.constants import OPT_RELAY_AGENT, RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from .addresses import MAX_OCTETS, OCTETS
