@@ -50,6 +50,7 @@ from .client_list import ClientList
 from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
+from .forms.commands import list_entries, set_entry
 from .health import FAILING, DaemonState, Problem, problems, worst_level
 from .lease_list import LeaseList
 from .own_address import own_address_problems
@@ -161,6 +162,8 @@ class Api:
             "config-log": lambda arguments: self._config.log(arguments),
             "config-restore": lambda arguments: self._config.restore(arguments),
             "config-resolve": lambda arguments: self._config.resolve(arguments),
+            "config-entries": lambda arguments: list_entries(self._config, arguments),
+            "set-entry": lambda arguments: set_entry(node, self._config, arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "peer-down": lambda arguments: declare_peer_down(node, self._feed(arguments), arguments, clock()),

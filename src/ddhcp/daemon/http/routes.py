@@ -9,7 +9,7 @@ from ..api.arguments import MAX_NUMBER, MAX_SEARCH
 from ..api.client_commands import ONLY
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
 from ..shared_config import labels
-from . import responses, spreadsheets
+from . import dashboard_routes, responses, spreadsheets
 from .endpoint import Endpoint
 from .json_schema import array, boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
 from .queries import FAMILIES, Queries
@@ -220,6 +220,7 @@ ENDPOINTS = (
         "POST", f"{CONFIG}/restore", "config-restore", "Return to the state after a recorded change", responses.CHANGE,
         body=with_optional(record(version=unsigned()), **_EDIT) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
+    *dashboard_routes.ENDPOINTS,
     Endpoint("POST", "/drain", "drain", "Flush leases to replicas, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),
 )  # fmt: skip

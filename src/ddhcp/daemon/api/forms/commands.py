@@ -1,0 +1,107 @@
+"""The control commands behind the dashboard's forms."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ....control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ....core import Node
+from ....settings import Settings, dhcp
+from ....settings.addresses import read_ipv4, read_mac
+from ....settings.value_types import MAX_TEXT
+from ...runtime.deferred import Deferred
+from ...shared_config import document, entries, labels
+from ...shared_config.records import IPV6, Changes, RecordMap, Values
+from ..arguments import MAX_SEARCH, Answer, Arguments, RequestError, bool_argument, int_argument, string_argument
+from ..client_commands import require_reservable
+from ..config_commands import ConfigCommands
+from . import edits
+from .fields import FORMS, GLOBAL
+
+MAX_LISTED: Final = dhcp.MAX_CLASSES  # entries in one reply
+_NAMING: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.HOST_HOSTNAME, dhcp.NAME)
+
+
+def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
+    """List the entries of one ``form`` as text.
+
+    ``about`` selects a subnet or class, or the reservations of an address, a name, or a MAC address and a DUID.
+    """
+    form, about = _form(arguments), string_argument(arguments, "about", 2 * MAX_SUBJECT)
+    current, inactive = config.manager.effective, config.manager.inactive()
+
+    def work() -> Answer:
+        shared, local = current.shared.values, _own_values(current.local, form)
+        keys = list(dict.fromkeys([*_keys(local, form, about), *_keys(shared, form, about)]))
+        rows = [
+            {
+                "key": key,
+                "values": edits.texts_of(form, edits.fields_of(shared, key)),
+                "local": edits.texts_of(form, edits.fields_of(local, key)),
+                "why_not": inactive.get(key) or inactive.get(IPV6 + key),
+            }
+            for key in keys[:MAX_LISTED]
+        ]
+        return {"version": current.shared.version, "entries": rows, "left_out": len(keys) - len(rows)}
+
+    return config.manager.runtime.background(work)
+
+
+def set_entry(node: Node, config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
+    """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
+    form, key, texts = _form(arguments), string_argument(arguments, "key", MAX_TEXT), arguments.get("values", {})
+    has_position, is_removal = arguments.get("position") is not None, bool_argument(arguments, "remove")
+    position = int_argument(arguments, "position", None, dhcp.MAX_SUBNETS) if has_position else None
+    if not isinstance(texts, dict):
+        raise RequestError('"values" must be an object such as {"lease-time": "12h"}')
+    if key and key.partition(" ")[0] != form:
+        raise RequestError(f'"key" must begin with "{form}"')
+    if form == dhcp.RESERVATION.name:
+        for address in filter(None, map(read_ipv4, str(texts.get(dhcp.HOST_ADDRESS.name, "")).split(","))):
+            require_reservable(node, address)
+
+    def make(shared: RecordMap) -> Changes:
+        if form == GLOBAL:
+            return edits.set_global(texts)
+        if is_removal:
+            return edits.remove_entry(shared.values, key)
+        changes = edits.set_entry(shared.values, form, key, texts, position)
+        has_label = form == dhcp.RESERVATION.name and dhcp.NAME.name in texts
+        # A label that was kept apart would return when the reservation's is cleared.
+        return {**changes, **labels.give(shared, dict.fromkeys(_macs(changes) if has_label else (), ""))}
+
+    return config.change(make, arguments, counts_clients=True)
+
+
+def _macs(changes: Changes) -> list[bytes]:
+    return [mac for x in changes.items() for mac in (entries.try_parse(*x) or {}).get(dhcp.HOST_MAC.name, ())]
+
+
+def _form(arguments: Arguments) -> str:
+    form = string_argument(arguments, "form", MAX_SEARCH)
+    if form not in FORMS:
+        raise RequestError(f'"form" must be one of {", ".join(FORMS)}')
+    return form
+
+
+def _own_values(local: Settings, form: str) -> Values:
+    """Return this node's own policy, without its reservations: they replace shared ones as a whole."""
+    tables = {form: local.entries.get(form, ())} if form in (dhcp.SUBNET.name, dhcp.CLASS.name) else {}
+    return document.values_of(Settings(local.given if form == GLOBAL else {}, {}, tables))
+
+
+def _keys(values: Values, form: str, about: str) -> list[str]:
+    if form == GLOBAL:
+        return [GLOBAL]
+    if form != dhcp.RESERVATION.name:
+        return [key for key in entries.keys_of(entries.TABLES[form], values) if about in ("", key.partition(" ")[2])]
+    devices = {read_mac(word) or read_duid(word) for word in about.split()} - {None}
+
+    def is_about(key: str) -> bool:
+        fields = entries.try_parse(key, values[key]) or {}
+        if devices:
+            return not devices.isdisjoint((*fields.get(dhcp.HOST_MAC.name, ()), *fields.get(dhcp.HOST_DUID.name, ())))
+        return not about or any(str(fields[each.name]) == about for each in _NAMING if each.name in fields)
+
+    hosts = (key for key in values if key.startswith((entries.RESERVATION, IPV6 + entries.RESERVATION)))
+    return sorted({key.removeprefix(IPV6) for key in hosts if is_about(key)})

@@ -1,0 +1,143 @@
+"""Read and change the entries of the shared configuration field by field. Functions raise ValueError."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from ....settings import Entry, Setting, dhcp
+from ....settings.families import read_fields
+from ....settings.value_types import BadValue, ListOf, excerpt
+from ...shared_config import dual_stack, edits
+from ...shared_config.entries import FIELDS, OPTION, OPTION6, SCALARS, TABLES, keys_of, table_key, unused_key
+from ...shared_config.records import IPV6, ORDER, Changes, Values
+from ..arguments import RequestError
+from .fields import FORMS, GLOBAL, OPTION_TABLES
+from .text import list_text_of, text_of, value_of
+
+Texts = Mapping[str, Any]  # by field: its text, or for a table of options the text of each; "" removes
+
+
+def fields_of(values: Values, key: str) -> dict[str, Any]:
+    """Return the TOML table of one entry, with both families. The key ``global`` stands for all global settings."""
+    if key != GLOBAL:
+        parts = {each: values[each] for each in (key, IPV6 + key) if each in values}
+        found = json.loads(dual_stack.join_text(parts).get(key, "{}"))
+        return found if isinstance(found, dict) else {}
+    whole = dual_stack.join_text({k: v for k, v in values.items() if " " not in k.removeprefix(IPV6)})
+    fields = {name: json.loads(value) for name, value in whole.items() if name in SCALARS}
+    for name in sorted(name for name in whole if name.startswith((OPTION, OPTION6))):
+        table, _, option = name.partition(".")
+        fields.setdefault(table, {})[option] = json.loads(whole[name])
+    return fields
+
+
+def texts_of(form: str, fields: Mapping[str, Any]) -> Texts:
+    """Format the TOML table of an entry for its form."""
+
+    def text(name: str, value: Any) -> object:
+        if name in OPTION_TABLES and isinstance(value, dict):
+            show = list_text_of if name == dhcp.CLASS_SENDS.name else text_of
+            return {option: show(each) for option, each in value.items()}
+        return list_text_of(value) if isinstance(FORMS[form][name].kind, ListOf) else text_of(value)
+
+    return {name: text(name, value) for name, value in fields.items() if name in FORMS[form]}
+
+
+def set_global(texts: Texts) -> Changes:
+    """Change global settings and options."""
+    values: dict[str, object] = {}
+    for name, value in _values(GLOBAL, texts).items():
+        is_table = name in OPTION_TABLES
+        values |= {f"{name}.{option}": each for option, each in value.items()} if is_table else {name: value}
+    return edits.set_values(dict(sorted(values.items(), key=lambda item: item[1] is not None)))
+
+
+def set_entry(current: Values, form: str, key: str, texts: Texts, position: int | None) -> Changes:
+    """Change the given fields of a subnet, class or reservation, or add one if ``key`` is empty.
+
+    ``position``: its new place among the subnets or classes. An addition goes last, as it would in a file.
+    """
+    before = fields_of(current, key) if key else {}
+    if key and not before:
+        raise RequestError(f"{key} is not in the shared configuration; it may have been removed", "not-found")
+    fields = _patched(before, _values(form, texts))
+    if missing := [name for name in TABLES[form].required if name not in fields]:
+        raise BadValue(f"{missing[0]}: is required")
+    new_key = _key_of(form, fields)
+    if key.partition(" #")[0] == new_key or key == new_key:
+        new_key = key
+    elif form == dhcp.RESERVATION.name:
+        new_key = unused_key(new_key, {key.removeprefix(IPV6): None for key in current})
+    elif new_key in current:
+        raise RequestError(f"{new_key} exists already; edit that one", "conflict")
+    changes = dual_stack.split({**({key: None} if key else {}), new_key: json.dumps(fields)})
+    return changes if form == dhcp.RESERVATION.name else {**changes, **_order(current, form, key, new_key, position)}
+
+
+def remove_entry(current: Values, key: str) -> Changes:
+    """Remove a reservation with both of its families."""
+    if not fields_of(current, key):
+        raise RequestError(f"{key} is not in the shared configuration", "not-found")
+    return dual_stack.split({key: None})
+
+
+def _order(current: Values, form: str, key: str, new_key: str, position: int | None) -> Changes:
+    keys = keys_of(TABLES[form], current)
+    place = position if position is not None else keys.index(key) if key in keys else len(keys)
+    keys = [each for each in keys if each != key]
+    keys.insert(place, new_key)
+    unchanged = keys_of(TABLES[form], {k: v for k, v in current.items() if k != key} | {new_key: ""})
+    return {} if keys == unchanged else {ORDER + form: json.dumps(keys)}
+
+
+def _key_of(form: str, fields: Mapping[str, Any]) -> str:
+    def read(setting: Setting[object], given: object, name: str) -> object:
+        try:
+            return setting.kind.read(given)
+        except BadValue as error:
+            option = f".{error.path[0]}" if name in OPTION_TABLES and error.path else ""
+            raise BadValue(f"{name}{option}: {error}") from None
+
+    if unknown := fields.keys() - FIELDS[form].keys():
+        raise BadValue(f"this version of ddhcp does not know the entry's {excerpt(min(unknown))}; use a newer server")
+    return table_key(TABLES[form], Entry(read_fields(FIELDS[form], fields, read), ()))
+
+
+def _patched(fields: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    found = dict(fields)
+    for name, value in changes.items():
+        if name in OPTION_TABLES:
+            value = {option: x for option, x in {**fields.get(name, {}), **value}.items() if x is not None} or None
+        found[name] = value
+    return {name: value for name, value in found.items() if value is not None}
+
+
+def _values(form: str, texts: Texts) -> dict[str, Any]:
+    """Convert the texts of a form to TOML values, in which None stands for a removal."""
+    values: dict[str, Any] = {}
+    for name, text in texts.items():
+        if name not in FORMS[form]:
+            raise BadValue(f"{excerpt(name)} is not a shared setting of a {form} entry")
+        if name not in OPTION_TABLES:
+            values[name] = _value(name, text, FORMS[form][name], is_list=name == dhcp.HOST_ADDRESS.name)
+        elif isinstance(text, dict):
+            is_list = name == dhcp.CLASS_SENDS.name
+            values[name] = {key: _value(f"{name}.{key}", each, None, is_list=is_list) for key, each in text.items()}
+        else:
+            raise BadValue(f"{name}: must be an object of option names and texts")
+    return values
+
+
+def _value(name: str, text: object, setting: Setting[object] | None, *, is_list: bool) -> object:
+    if not isinstance(text, str):
+        raise BadValue(f"{name}: must be text")
+    try:
+        value = value_of(text.strip(), setting, is_list=is_list) if text.strip() else None
+        json.dumps(value)
+    except TypeError:
+        raise BadValue(f"{name}: takes no date or time; put it in quotes") from None
+    except BadValue as error:
+        raise BadValue(f"{name}: {error}") from None
+    return value

@@ -1,0 +1,100 @@
+"""Describe the shared settings for forms. Everything comes from the settings' schema."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from ....core.policy import OWN_OPTIONS, OWN_OPTIONS6
+from ....dhcp import OPTIONS
+from ....dhcp.constants import OPT_SERVER_ID
+from ....settings import Setting, dhcp, schema
+from ....settings.render import default_of
+from ....settings.value_types import BOOLEAN, Choice
+from ...shared_config.entries import FIELDS, SCALARS, TABLES
+from ..arguments import Answer
+from .text import text_of
+
+GLOBAL: Final = "global"
+_GLOBAL_OPTIONS: Final = (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6)
+FORMS: Final[Mapping[str, Mapping[str, Setting[object]]]] = {
+    GLOBAL: {**SCALARS, **{each.key: each for each in _GLOBAL_OPTIONS}},
+    **FIELDS,
+}
+# Settings that are tables of options, and the DHCP version of those options.
+OPTION_TABLES: Final = {dhcp.OWN_OPTIONS.name: 4, dhcp.OWN_OPTIONS6.name: 6, dhcp.CLASS_SENDS.name: 4}
+
+# What a form shows at once. Other settings are folded away in groups.
+_FIRST: Final[Mapping[str, tuple[Setting[object], ...]]] = {
+    GLOBAL: (dhcp.GLOBAL_LEASE_TIME, schema.HISTORY, dhcp.GLOBAL_OPTIONS),
+    dhcp.RESERVATION.name: (dhcp.HOST_MAC, dhcp.HOST_ADDRESS, dhcp.HOST_HOSTNAME, dhcp.NAME),
+    dhcp.CLASS.name: (dhcp.CLASS_NAME, dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.OWN_OPTIONS),
+    dhcp.SUBNET.name: (
+        dhcp.SUBNET_NETWORK, dhcp.NAME, dhcp.SUBNET_RANGES, dhcp.PREFIX_POOLS, dhcp.SUBNET_ROUTERS, dhcp.SUBNET_RELAYS,
+        dhcp.LEASE_TIME, dhcp.OWN_OPTIONS,
+    ),
+}  # fmt: skip
+_GROUPS: Final = {
+    setting.name: title
+    for title, settings in (
+        ("Network boot", (dhcp.NEXT_SERVER, dhcp.BOOT_FILE, dhcp.SERVER_NAME, dhcp.BOOT_URL)),
+        ("Further options", (dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6, dhcp.FORCED, dhcp.FORCED6)),
+        (
+            "Lease times",
+            (
+                dhcp.LEASE_TIME, dhcp.MIN_LEASE_TIME, dhcp.MAX_LEASE_TIME, dhcp.RENEWAL_TIME, dhcp.REBINDING_TIME,
+                dhcp.PREFERRED_LIFETIME,
+            ),
+        ),
+    )
+    for setting in settings
+}  # fmt: skip
+_TABLE_GROUPS: Final = {"conflicts": "Address conflicts", "limits": "Limits", "names": "Names", "ddns": "Dynamic DNS"}
+# In an IPv6 subnet, ``options`` and ``force-options`` mean DHCPv6, so a subnet needs neither of the other two.
+_SUBNET_FAMILIES: Final = {
+    **dict.fromkeys((each.name for each in (*dhcp.IPV4_PROFILE, dhcp.SUBNET_ROUTERS)), (4,)),
+    **dict.fromkeys((each.name for each in (*dhcp.IPV6_PROFILE, dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID)), (6,)),
+    **dict.fromkeys((dhcp.OWN_OPTIONS6.name, dhcp.FORCED6.name), ()),
+}
+_EXAMPLES: Final = {dhcp.PREFIX_POOLS.name: {"prefix": "2001:db8:1000::/40", "length": 56}}
+
+
+def describe_forms() -> Answer:
+    """Return the fields of each form, and the DHCP options that have names."""
+    from ....dhcp6.options import OPTIONS as OPTIONS6  # a DHCPv4 server does not load them otherwise
+
+    return {
+        "forms": {
+            form: {
+                "help": TABLES[form].help if form in TABLES else "Settings for all subnets.",
+                "fields": [_field(form, name, setting) for name, setting in fields.items()],
+            }
+            for form, fields in FORMS.items()
+        },
+        **{
+            key: [{"name": x.name, "code": x.code, "accepts": x.kind.value} for x in found if x.code not in own]
+            for key, found, own in (
+                ("options", OPTIONS.values(), {*OWN_OPTIONS, OPT_SERVER_ID}),
+                ("options6", OPTIONS6.values(), OWN_OPTIONS6),
+            )
+        },
+    }
+
+
+def _field(form: str, name: str, setting: Setting[object]) -> Answer:
+    kind, table = setting.kind, TABLES.get(form)
+    example = (table.example if table else {}).get(name) or _EXAMPLES.get(name) or setting.example
+    is_first = any(each.key == setting.key for each in _FIRST[form])
+    is_inherited = table is not None and setting in (*table.profile, dhcp.SUBNET_ROUTERS)
+    return {
+        "name": name,
+        "help": setting.help,
+        "accepts": kind.describe(),
+        "default": "inherited" if is_inherited else "none" if setting is dhcp.NAME else default_of(setting).strip('"'),
+        "example": None if example is None else text_of(example),
+        "choices": ["true", "false"] if kind is BOOLEAN else list(kind.words) if isinstance(kind, Choice) else [],
+        "options": OPTION_TABLES.get(name),
+        "required": table is not None and name in table.required,
+        "group": None if is_first else _TABLE_GROUPS.get(setting.table) or _GROUPS.get(setting.name, "Other settings"),
+        "families": list(_SUBNET_FAMILIES.get(name, (4, 6)) if table is dhcp.SUBNET else (4, 6)),
+    }

@@ -1,0 +1,118 @@
+"""The endpoints that are shaped for the dashboard: devices, and the shared configuration as forms."""
+
+from __future__ import annotations
+
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT
+from ..api.arguments import MAX_SEARCH
+from ..api.commands import API_VERSION, DEFAULT_PAGE, MAX_PAGE
+from ..api.forms.fields import FORMS, describe_forms
+from . import devices, responses
+from .endpoint import Endpoint
+from .json_schema import array, boolean, integer, mapping, nullable, record, string, unsigned, with_optional
+from .queries import Object, Queries
+from .responses import response
+
+_FORM = string("The kind of entry", enum=list(FORMS))
+_TEXTS = mapping("The text of each field; for a table of options, an object with the text of each option")
+_FIELD = record(
+    name=string(),
+    help=string(),
+    accepts=string("The values that are valid"),
+    default=string(),
+    example=nullable(string()),
+    choices=array(string(), "Empty unless these are the only values"),
+    options=nullable(integer("For a table of options, their DHCP version")),
+    required=boolean(),
+    group=nullable(string("Title of its group; null for the most common fields")),
+    families=array(integer(), "The IP versions of the subnets that need it"),
+)
+_OPTIONS = array(record(name=string(), code=unsigned(), accepts=string()))
+_SCHEMA = response(
+    forms=record(**dict.fromkeys(FORMS, record(help=string(), fields=array(_FIELD)))),
+    options=_OPTIONS,
+    options6=_OPTIONS,
+)
+_ENTRIES = response(
+    version=unsigned(),
+    entries=array(
+        record(
+            key=string(),
+            values=_TEXTS,
+            local=_TEXTS | {"description": "The same for this node's own file, which takes precedence"},
+            why_not=nullable(string("Why the entry is not fully in force on this node")),
+        )
+    ),
+    left_out=unsigned(),
+)
+_EDIT = record(node=string(), at=unsigned("Unix time"), value=nullable(string()))
+_CONFIG_STATUS = response(
+    config=responses.CONFIG_STATE,
+    inactive=array(record(key=string(), why=string()), "Entries that are not in force on this node"),
+    conflicts=array(record(key=string(), winner=_EDIT, loser=_EDIT)),
+)
+_DEVICE = record(
+    "Device",
+    id=string("MAC address, or else DUID, or else the reserved address"),
+    **dict.fromkeys(("mac", "duid", "label", "maker", "node"), nullable(string())),
+    hostname=nullable(string("Untrusted text")),
+    state=string('That of its current lease, or "reserved", "denied", "ended" or "unknown"'),
+    addresses=array(string(), "Leased and reserved addresses and prefixes, or else those of ended leases"),
+    reserved=array(string()),
+    has_reservation=boolean(),
+    why_not=nullable(string("Why this node ignores its reservation")),
+    on_deny_list=boolean(),
+    is_local=boolean("Whether this node's own file reserves or denies it"),
+    heard_ago_s=nullable(unsigned("Null if no running node has seen a renewal since it started")),
+    leases=responses.CLIENTS["properties"]["clients"],
+)
+_DEVICES = response(devices=array(_DEVICE), total=unsigned(), nodes=responses.CLIENTS["properties"]["nodes"])
+
+
+async def _schema(queries: Queries) -> Object:
+    return {"api": API_VERSION, **describe_forms()}
+
+
+ENDPOINTS = (
+    Endpoint(
+        "GET", "/devices", devices.list_devices, "List the devices of all nodes, with both families", _DEVICES,
+        {
+            "search": string("Parts of a name, label, address or vendor", maxLength=MAX_SUBJECT, default=""),
+            "show": string("Which devices", enum=list(devices.SHOWN), default="current"),
+            "subnet": string("Only devices with an address in this network", maxLength=MAX_SEARCH),
+            "sort": string("Sort column", enum=list(devices.ORDERS), default="address"),
+            "descending": boolean("Reverse the order", default=False),
+            "quick": boolean("Read only the first leases and reservations, without asking peers", default=False),
+            "skip": unsigned("Rows to skip", maximum=devices.MAX_DEVICES, default=0),
+            "limit": integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE),
+        },
+    ),
+    Endpoint(
+        "GET", "/devices/{subject}", devices.get_device, "Get one device, and explain how it is served",
+        with_optional(record(**responses.EXPLANATION["properties"]) | {"required": []}, device=nullable(_DEVICE)),
+        {"subject": string("IP address, prefix, MAC address, DUID or name", minLength=1, maxLength=MAX_SUBJECT)},
+    ),
+    Endpoint("GET", "/schema", _schema, "Describe the shared settings as forms", _SCHEMA),
+    Endpoint(
+        "GET", "/config/entries", "config-entries", "Get entries of the shared configuration as text", _ENTRIES,
+        {
+            "form": _FORM | {"default": "subnet"},
+            "about": string("A network, a class name, or a device's identifiers", maxLength=2 * MAX_SUBJECT),
+        },
+    ),
+    Endpoint(
+        "PATCH", "/config/entries", "set-entry", "Add or change one entry on all nodes", responses.CHANGE,
+        body=with_optional(
+            record(form=_FORM),
+            key=string("The entry to change; omitted for a new one"),
+            values=_TEXTS | {"description": "The texts to change; an empty one restores the default"},
+            position=unsigned("Its new place among the classes or subnets"),
+            remove=boolean("Remove the entry"),
+            base_version=unsigned("Fail if the shared configuration has another version"),
+        ) | {"additionalProperties": False},
+        errors=(404, 409),
+    ),
+    Endpoint("GET", "/config/status", Queries.config_status, "List edit conflicts and overrides", _CONFIG_STATUS),
+    Endpoint(
+        "POST", "/config/resolve", "config-resolve", "Clear the edit conflicts", responses.CHANGE, errors=(409,)
+    ),
+)  # fmt: skip
