@@ -1,4 +1,4 @@
-"""Time the dashboard's first rows in Chromium."""
+"""Time the first rows of the dashboard's pages in Chromium."""
 
 from __future__ import annotations
 
@@ -16,13 +16,21 @@ _FLAGS = (
     "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
     "--disable-background-networking", "--disable-component-update",
 )  # fmt: skip
-# Notes the seconds since the navigation began at which each list is first drawn with a row.
+# By name: the address of a page, and its first rows.
+PAGES = {
+    "overview": ("", "#subnets tbody tr"),
+    "clients": ("devices", "#devices tbody tr"),
+    "reservations": ("devices?show=reserved", "#devices tbody tr"),
+    "device": ("devices/{mac}", "#device li"),
+    "subnets": ("subnets", "#subnets tbody tr"),
+    "servers": ("servers", "#servers li"),
+    "changes": ("changes", "#changes li"),
+    "text": ("text", "textarea"),
+}
+# Notes the seconds since the navigation began at which the page is first drawn with a row.
 _OBSERVER = """
-window.shownAt = {};
 new MutationObserver(() => {
-  for (const [name, rows] of [["clients", "#leases tr"], ["reservations", "#reservations li"]]) {
-    if (document.querySelector(rows)) requestAnimationFrame(() => { shownAt[name] ??= performance.now() / 1000; });
-  }
+  if (document.querySelector("ROWS")) requestAnimationFrame(() => { window.shownAt ??= performance.now() / 1000; });
 }).observe(document, { childList: true, subtree: true });
 """
 
@@ -33,10 +41,10 @@ def is_available() -> bool:
 
 
 @contextmanager
-def dashboard(path: Path) -> Iterator[Callable[[], dict[str, float]]]:
-    """Yield a function that opens the dashboard at a UNIX socket with an empty cache.
+def dashboard(path: Path, mac: str) -> Iterator[Callable[[str], float]]:
+    """Yield a function that opens one of ``PAGES`` at a UNIX socket, with an empty cache.
 
-    It returns the seconds until the first rows of "clients" and of "reservations".
+    It returns the seconds until the page's first rows. ``mac`` is the device whose page is opened.
     """
     from playwright.sync_api import sync_playwright
 
@@ -44,14 +52,14 @@ def dashboard(path: Path) -> Iterator[Callable[[], dict[str, float]]]:
     with closing(Forwarder(path)) as forwarder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(_FLAGS))
 
-        def visit() -> dict[str, float]:
+        def visit(name: str) -> float:
+            address, rows = PAGES[name]
             with closing(browser.new_context(viewport={"width": 1280, "height": 900})) as context:
                 context.set_default_timeout(1000 * PATIENCE_S)
-                context.add_init_script(_OBSERVER)
+                context.add_init_script(_OBSERVER.replace("ROWS", rows))
                 page = context.new_page()
-                page.goto(f"http://127.0.0.1:{forwarder.port}/", wait_until="commit")
-                shown = page.wait_for_function("() => shownAt.clients && shownAt.reservations && shownAt")
-                return dict(shown.json_value())
+                page.goto(f"http://127.0.0.1:{forwarder.port}/#/{address.format(mac=mac)}", wait_until="commit")
+                return float(page.wait_for_function("() => window.shownAt").json_value())
 
         with closing(browser):
             yield visit

@@ -140,6 +140,10 @@ def _management(results: Results) -> str:
         "first_rows": "the request for the dashboard's first rows",
         "browser_clients": "the dashboard in Chromium, until the first clients",
         "browser_reservations": "the dashboard in Chromium, until the first reservations",
+        **{
+            f"browser_{name}": f"the dashboard in Chromium, until the first rows of the page {name.title()}"
+            for name in ("overview", "subnets", "servers", "changes")
+        },
         "import": "`reserve --import` of all reservations",
     }
     leases, hosts = (_median(results, "management", name) for name in ("leases", "reservations"))

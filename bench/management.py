@@ -12,6 +12,8 @@ import sys
 import time
 from collections.abc import Callable
 from http.client import HTTPConnection
+from ipaddress import IPv4Network
+from itertools import islice
 from pathlib import Path
 
 from bench import browser
@@ -24,8 +26,9 @@ from bench.servers import ADDRESS, compiled_environment, daemon_python
 from bench.throughput import WINDOW, serving
 from ddhcp.testbed import kernel
 
-LEASES, RESERVATIONS = 20_000, 10_000
+LEASES, RESERVATIONS, SUBNETS = 20_000, 10_000, 500
 REPEATS = 3
+_FURTHER = IPv4Network("172.16.0.0/12")
 _SUBNETS = "".join(f'[[subnet]]\nnetwork = "{network}"\n' for network in (ADDRESS.network, RELAYED))
 _SETTINGS = 'http.listen = "unix:{home}/http"\n' + _SUBNETS
 _CACHED_S = 0.5  # the daemon repeats an HTTP answer for less than this
@@ -47,8 +50,8 @@ def _first_rows(home: Path) -> None:
         end.connect(str(home / "http"))
         connection = HTTPConnection("localhost", timeout=PATIENCE_S)
         connection.sock = end
-        connection.request("GET", "/api/v1/clients?ended=false&quick=true&limit=100")
-        if not json.load(connection.getresponse())["clients"]:
+        connection.request("GET", "/api/v1/devices?quick=true&limit=100")
+        if not json.load(connection.getresponse())["devices"]:
             raise RuntimeError("the dashboard has no rows")
 
 
@@ -64,20 +67,25 @@ def _timed(servers: Servers, action: Callable[[int], None], repeats: int = REPEA
     return {"seconds": round(statistics.median(seconds), 3), "cpu_s": round(statistics.median(cpu_s), 3)}
 
 
-def _in_browser(servers: Servers) -> dict[str, dict[str, float]]:
-    """Return the median time from navigation to the first clients and reservations; nothing without a browser."""
+def _in_browser(servers: Servers, subnets: int, repeats: int) -> dict[str, dict[str, float]]:
+    """Add relayed subnets, and return the median time to each page's first rows; nothing without a browser."""
     if not browser.is_available():
         return {}
-    visits: list[dict[str, float]] = []
-    with browser.dashboard(servers.home(0) / "http") as visit:
-        whole = _timed(servers, lambda _: visits.append(visit()))
-    return {
-        f"browser_{name}": whole | {"seconds": round(statistics.median(each[name] for each in visits), 3)}
-        for name in visits[0]
-    }
+    home = servers.home(0)
+    networks = islice(_FURTHER.subnets(new_prefix=24), subnets)
+    (home / "subnets.toml").write_text("".join(f'[[subnet]]\nnetwork = "{x}"\nrelays = "{x[1]}"\n' for x in networks))
+    _ctl(home, "config", "apply", home / "subnets.toml")
+    with browser.dashboard(home / "http", mac(0).hex(":")) as visit:
+
+        def timed(name: str) -> dict[str, float]:
+            seconds: list[float] = []
+            whole = _timed(servers, lambda _: seconds.append(visit(name)), repeats)
+            return whole | {"seconds": round(statistics.median(seconds), 3)}
+
+        return {f"browser_{name}": timed(name) for name in browser.PAGES}
 
 
-def measure(leases: int, reservations: int) -> dict[str, object]:
+def measure(leases: int, reservations: int, subnets: int) -> dict[str, object]:
     """Lease and reserve that many addresses, and time each command. Raises OSError and CalledProcessError."""
     with serving(PAIR, DDHCP, leases, _SETTINGS) as (servers, clients):
         bound = len(ClosedLoop(clients, WINDOW).acquire(range(leases)).whole_ns)
@@ -94,7 +102,7 @@ def measure(leases: int, reservations: int) -> dict[str, object]:
             "explain": _timed(servers, lambda number: _ctl(home, "explain", mac(leases - 1 - number).hex(":"))),
             "explain_absent": _timed(servers, lambda number: _ctl(home, "explain", f"host{number}")),
             "first_rows": _timed(servers, lambda _: _first_rows(home)),
-            **_in_browser(servers),
+            **_in_browser(servers, subnets, REPEATS if leases >= LEASES else 1),
         }
 
 
@@ -103,9 +111,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.management", description=__doc__)
     parser.add_argument("--leases", type=int, default=LEASES, metavar="N")
     parser.add_argument("--reservations", type=int, default=RESERVATIONS, metavar="N")
+    parser.add_argument("--subnets", type=int, default=SUBNETS, metavar="N", help="added for the dashboard")
     options = parser.parse_args()
     kernel.isolate()
-    print(json.dumps(measure(options.leases, options.reservations)))
+    print(json.dumps(measure(options.leases, options.reservations, options.subnets)))
     return 0
 
 

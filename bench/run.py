@@ -27,7 +27,7 @@ JOB_LIMIT_S = 75.0
 MAX_FAILURES = 2  # of one row, which then is not tried again
 # The benchmarks of ddhcp alone, with the arguments for --tiny.
 ALONE = {
-    "management": ("--leases", "200", "--reservations", "100"),
+    "management": ("--leases", "200", "--reservations", "100", "--subnets", "5"),
     "startup": ("--leases", "100"),
     "recovery": ("--leases", "200"),
     "roam": ("--clients", "20", "--rounds", "2"),

@@ -64,6 +64,7 @@ name = "guests"
 network = "192.168.20.0/24"
 ranges = ["192.168.20.104-192.168.20.167"]
 """
+TOKEN = os.urandom(16).hex()
 COLUMNS = 100
 ROWS = 34
 TIMEOUT_S = 30
@@ -110,13 +111,14 @@ def connect_client_links() -> None:
 @contextlib.contextmanager
 def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
     """Yield a running mesh with a denied and a roamed client, and the latter's address."""
-    key = directory / "key"
-    key.touch(0o600)
-    key.write_text(os.urandom(32).hex())
+    key, token = directory / "key", directory / "token"
+    for file, text in ((key, os.urandom(32).hex()), (token, f"anna {TOKEN}")):
+        file.touch(0o600)
+        file.write_text(text)
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
         connect_client_links()
         for realm, name in enumerate(NODES):
-            http = ("--http", f"unix:{directory}/http.sock") if realm == 0 else ()
+            http = ("--http", f"unix:{directory}/http.sock", "--http-token-file", str(token)) if realm == 0 else ()
             mesh.start(realm, *ARGUMENTS, "--name", name, "--key-file", str(key), *http)
         mesh.wait_for_blocks(TIMEOUT_S)
         daemon = Daemon(mesh.nodes[0].socket)
@@ -169,19 +171,23 @@ def dashboard(url: str) -> None:
     flags = ["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
-        for name, scheme, width, height in (
-            ("dashboard-light", "light", 1280, 860), ("dashboard-dark", "dark", 1280, 860),
-            ("dashboard-phone", "light", 390, 844),
+        for name, scheme, width, height, address in (
+            ("dashboard-light", "light", 1280, 720, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
+            ("dashboard-phone", "light", 390, 844, "devices"),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)
             page = context.new_page()
-            page.goto(url)
-            page.locator("#leases tr").first.wait_for()
-            page.locator("#link", has_text="live").wait_for(state="attached")
-            page.wait_for_timeout(2000)  # the map and the history are drawn
+            page.goto(f"{url}#token={TOKEN}")
+            page.locator("#user").wait_for(state="attached")
+            page.goto(f"{url}#/{address}")
+            if not address:
+                page.get_by_role("button", name="Check now").click()
+                page.locator("#check-result").wait_for()
             if scheme == "dark":
-                page.get_by_role("button", name="Edit subnet").first.click()
-                page.get_by_label("DNS servers").fill("10.0.0.53, 10.0.0.54")
+                page.get_by_role("button", name="Edit subnet").click()
+                page.get_by_label("Value of dns-servers").fill("10.0.0.53, 10.0.0.54")
+                page.get_by_role("button", name="Review").click()
+            page.wait_for_timeout(2000)  # all data has arrived
             page.screenshot(path=str(IMAGES / f"{name}.png"))
             context.close()
         browser.close()

@@ -9,8 +9,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, Page, expect, sync_playwright
-from test_dashboard import CHROMIUM, FLAGS, PATIENCE_MS, TOKEN
+from playwright.sync_api import Page, expect
+from test_dashboard import TOKEN
 
 from ddhcp.core import dotted
 from ddhcp.ctl.connection import CtlError
@@ -20,13 +20,13 @@ from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.layout import realm_bridge
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
+from support.browser import PHONE, chromium, confirm, device_row, fill, go, review, visit
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 NAMES = ("roof", "cellar", "yard", "tower", "barn")
 CLIENTS = 12  # at each node
 PATIENCE_S = 60
-SIZES = {"desktop": (1280, 900), "phone": (390, 844)}
 
 
 class Deployment:
@@ -86,59 +86,45 @@ def deployment(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[Dep
 
 
 @pytest.fixture
-def browser(deployment: Deployment) -> Iterator[Browser]:
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=list(FLAGS))
-        yield browser
-        browser.close()
+def pages(deployment: Deployment) -> Iterator[list[Page]]:
+    """The devices at two nodes, on a desktop and on a phone."""
+    urls = [f"http://127.0.0.1:{port}/#token={TOKEN}" for port in deployment.ports]
+    with chromium() as browser, visit(browser, urls[3]) as desktop, visit(browser, urls[4], PHONE) as phone:
+        for page in (desktop, phone):
+            go(page, "devices")
+        yield [desktop, phone]
 
 
-def dashboard(browser: Browser, deployment: Deployment, number: int, size: str) -> Page:
-    width, height = SIZES[size]
-    page = browser.new_context(viewport={"width": width, "height": height}).new_page()
-    page.set_default_timeout(PATIENCE_MS)
-    expect.set_options(timeout=PATIENCE_MS)
-    page.goto(f"http://127.0.0.1:{deployment.ports[number]}/")
-    return page
-
-
-def test_any_dashboard_shows_every_client_and_its_node(deployment: Deployment, browser: Browser) -> None:
+def test_any_dashboard_shows_every_client_and_its_node(deployment: Deployment, pages: list[Page]) -> None:
     client = deployment.crowds[0].clients[bytes((0xB8, 0x27, 0xEB, 0, 0, 5))]
     address = dotted(client.address)
-    pages = [dashboard(browser, deployment, 3, "desktop"), dashboard(browser, deployment, 4, "phone")]
-    for page, size in zip(pages, SIZES, strict=True):
-        rows = page.locator("#leases tr")
+    for page in pages:
+        rows = page.locator("#devices tbody tr")
         expect(rows).to_have_count(CLIENTS * len(NAMES))
-        expect(rows.filter(has_text="roof-5")).to_contain_text(address)
-        page.locator("#search").fill("yard")
+        expect(device_row(page, "roof-5")).to_contain_text(address)
+        page.get_by_label("Search devices").fill("yard")
         expect(rows).to_have_count(CLIENTS)
-        page.locator("#search").fill("roof-5")
+        page.get_by_label("Search devices").fill("roof-5")
         expect(rows).to_have_count(1)
-        expect(rows.locator("td").nth(4)).to_have_text("roof")
-        assert page.evaluate("document.documentElement.scrollWidth") <= SIZES[size][0]
-        page.screenshot(path=deployment.directory / f"{size}.png", full_page=True)
+        expect(rows.locator(".server")).to_have_text("roof")
     deployment.roam(client, 1)
     for page in pages:
-        expect(page.locator("#leases tr td").nth(4)).to_have_text("cellar")
+        expect(page.locator("#devices .server")).to_have_text("cellar")
     assert dotted(client.address) == address
-    reserve_with_one_click(deployment, pages[0], address)
+    reserve_without_a_key(deployment, pages[0], address)
     deployment.mesh.nodes[2].process.kill()
     deployment.mesh.nodes[2].process.wait()
     expect(pages[0].locator("#missing")).to_contain_text("yard is not responding")
-    pages[0].locator("#search").fill("yard-3")
-    expect(pages[0].locator("#leases tr")).to_have_count(1)  # cached from the dead node
+    pages[0].get_by_label("Search devices").fill("yard-3")
+    expect(device_row(pages[0], "yard-3")).to_have_count(1)  # cached from the dead node
 
 
-def reserve_with_one_click(deployment: Deployment, page: Page, address: str) -> None:
+def reserve_without_a_key(deployment: Deployment, page: Page, address: str) -> None:
     """Reserve a lease in one dashboard and wait until every node has the reservation."""
-    page.get_by_role("button", name=f"Reserve {address}", exact=True).click()
-    dialog = page.get_by_role("dialog")
-    dialog.get_by_label("Token").fill(TOKEN)
-    dialog.get_by_role("button", name="Save").click()
-    expect(page.get_by_role("button", name=f"Edit reservation of {address}")).to_be_visible()
-    page.locator("#search").fill("roof-6")
-    page.locator("#leases tr", has_text="roof-6").get_by_role("button", name="Reserve").click()  # the token is known
-    expect(page.locator("#reservations li")).to_have_count(2)
+    review(page, f"Reserve {address}")
+    fill(page, {"person": "Ann"})
+    confirm(page)
+    expect(device_row(page, address).get_by_role("img", name="reserved")).to_be_visible()
 
     def is_known(number: int) -> bool:
         return any(

@@ -5,11 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 _MEDIA_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+_ROOT = Path(__file__).parent / "static"
 
 # The content and media type by URL path. Empty in a package without the dashboard.
 FILES = {
     url: (path.read_bytes(), _MEDIA_TYPES[path.suffix])
-    for path in (Path(__file__).parent / "static").glob("*")
+    for path in _ROOT.rglob("*")
     if path.suffix in _MEDIA_TYPES
-    for url in (f"/{path.name}", *(["/"] if path.name == "index.html" else []))
+    for url in (f"/{path.relative_to(_ROOT)}", *(["/"] if path.name == "index.html" else []))
 }

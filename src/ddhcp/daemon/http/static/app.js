@@ -1,83 +1,139 @@
-// Entry point: decides when each panel is refreshed.
+// Entry point: the frame around the pages, and signing in.
 
-import { get, identify } from "./api.js";
-import { refreshChangeLog } from "./change_log.js";
-import { refreshClients, showFirstClients } from "./clients.js";
+import { get, signIn } from "./api.js";
+import { ChangeDialog, Input } from "./change.js";
+import { poll, status } from "./data.js";
 import { followEvents } from "./events.js";
-import { PoolMap } from "./map.js";
-import { refreshPeers } from "./peers.js";
-import { refreshReservations, showFirstReservations } from "./reservations.js";
-import "./spreadsheets.js";
-import { refreshCharts, refreshStatus } from "./status.js";
-import { refreshSubnets } from "./subnets.js";
-import { initTheme } from "./theme.js";
-import { signIn, token } from "./token.js";
+import { duration, plain } from "./format.js";
+import { Blocks } from "./pages/blocks.js";
+import { Changes } from "./pages/changes.js";
+import { Device } from "./pages/device.js";
+import { Devices } from "./pages/devices.js";
+import { Events } from "./pages/events.js";
+import { Overview } from "./pages/overview.js";
+import { Classes, Settings } from "./pages/policy.js";
+import { Servers } from "./pages/servers.js";
+import { Subnet, Subnets } from "./pages/subnets.js";
+import { Text } from "./pages/text.js";
+import { Dialog, Head, Notice, Pill } from "./parts.js";
+import { href, route } from "./route.js";
+import { askForToken, session, signOut } from "./session.js";
+import { toggleTheme } from "./theme.js";
+import { html, render, useEffect, useLayoutEffect, useRef, useState } from "./view.js";
 
-const INTERVAL_MS = { status: 2000, lists: 6000, charts: 10000, configuration: 60000 };
-const MIN_PAUSE_MS = 400;
-const MAX_PAUSE_MS = 30000;
-const PAUSE_FACTOR = 4; // limits each panel to a fifth of the time, however expensive its query is
+const STATUS_TIMING = { everyMs: 2000, maxPauseMs: 400 };
+const STATUS_TIMEOUT_MS = 8000;
+const OFFLINE = "The daemon is not responding. This page shows the last known state and reconnects automatically.";
+// The first page of a section is the one that the menu opens.
+const SECTIONS = {
+  Overview: { "": Overview },
+  Devices: { devices: Devices },
+  Subnets: { subnets: Subnets, classes: Classes, settings: Settings },
+  Servers: { servers: Servers, blocks: Blocks, events: Events },
+  Changes: { changes: Changes, text: Text },
+};
+const DETAILS = { devices: Device, subnets: Subnet };
 
-// Refreshes a panel periodically while the page is visible. Returns a function that requests an extra refresh.
-function poll(refresh, intervalMs, maxPauseMs = MAX_PAUSE_MS) {
-  let isBusy = false;
-  let isRequested = false;
+const Missing = () => html`<${Head} title="No such page" note="Choose one from the menu." />`;
 
-  async function request() {
-    isRequested = true;
-    if (isBusy) return;
-    isBusy = true;
-    while (isRequested && !document.hidden) {
-      isRequested = false;
-      const started = performance.now();
-      await refresh().catch(console.warn); // the status panel reports an unreachable daemon
-      const pauseMs = Math.min(maxPauseMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (performance.now() - started)));
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    }
-    isBusy = false;
-  }
-
-  setInterval(request, intervalMs);
-  return request;
+function Health({ data, error }) {
+  if (error) return html`<${Pill} level="failing">offline<//>`;
+  if (data?.stopping || data?.learning) return html`<${Pill} level="warning">${data.stopping ? "stopping" : "learning"}<//>`;
+  return data && html`<${Pill} level=${data.health}>${data.health === "ok" ? "healthy" : data.health}<//>`;
 }
 
-const map = new PoolMap((query) => get(`map?${query}`));
-let configState = null;
-
-async function refreshStatusAndDependents() {
-  const status = await refreshStatus();
-  if (!status) return;
-  if (map.pool?.network !== status.pool.network) {
-    map.setPool(status.pool);
-    map.show(null);
-  }
-  const state = JSON.stringify([status.instance, status.config]);
-  if (state !== configState && configState !== null) refreshConfiguration();
-  configState = state;
+function Account() {
+  const { caller, person } = session.use();
+  const name = caller && (caller.named ? caller.name : person);
+  return html`
+    ${caller && html`<span id="user" class="quiet wide">${name && plain(name)} ${!caller.may_change && "(read-only)"}</span>`}
+    <button type="button" onClick=${caller ? signOut : () => askForToken(false)}>${caller ? "Sign out" : "Sign in"}</button>`;
 }
 
-const configurationPanels = [refreshReservations, refreshChangeLog].map((each) => poll(each, INTERVAL_MS.configuration));
-const refreshConfiguration = () => configurationPanels.forEach((request) => request());
-const panels = [
-  poll(refreshStatusAndDependents, INTERVAL_MS.status, MIN_PAUSE_MS),
-  ...[refreshSubnets, refreshClients, refreshPeers, () => map.refresh()].map((each) => poll(each, INTERVAL_MS.lists)),
-];
-const refreshPanels = () => panels.forEach((request) => request());
+function SignIn() {
+  const { onSignIn, isRequired } = session.use();
+  const [error, setError] = useState("");
+  async function submit(event) {
+    event.preventDefault();
+    const token = new FormData(event.target).get("token").trim();
+    const failure = await signIn(token).then((isKnown) => (isKnown ? "" : "This server does not know that token."), ({ message }) => message);
+    setError(plain(failure));
+    if (!failure) onSignIn();
+  }
+  return onSignIn && html`
+    <${Dialog} title="Sign in" onClose=${isRequired ? null : onSignIn}>
+      <form onSubmit=${submit}>
+        <p class="quiet">The token is in the server's http.token-file. This browser keeps it until you sign out.</p>
+        <${Input} label="Token" name="token" type="password" autocomplete="current-password" required pattern="\\s*[!-~]+\\s*" />
+        <p class="error" role="alert">${error}</p>
+        <div class="actions">
+          ${!isRequired && html`<button type="button" onClick=${onSignIn}>Cancel</button>`}
+          <button type="submit" class="primary">Sign in</button>
+        </div>
+      </form>
+    <//>`;
+}
 
-if (token()) signIn(token(), identify).catch(console.warn);
-initTheme(() => map.repaint());
-// These come before the other panels compete for the daemon's time.
-await Promise.all([showFirstClients(), showFirstReservations()]);
-refreshConfiguration();
-refreshPanels();
-poll(refreshCharts, INTERVAL_MS.charts)();
-followEvents(refreshPanels, (name) => {
-  if (/reload/.test(name)) refreshConfiguration();
-  if (/lease|address|block|client|peer|learning|decline|config|reload/.test(name)) refreshPanels();
-});
-document.addEventListener("visibilitychange", refreshPanels);
-// The user's own changes are shown without a pause.
-document.addEventListener("changed", () => {
-  for (const refresh of [refreshStatus, refreshSubnets, refreshChangeLog]) refresh().catch(console.warn);
-  refreshReservations().then(refreshClients, console.warn);
-});
+function Page({ section }) {
+  const { page, subject, query } = route.use();
+  const Shown = (subject ? section && DETAILS[page] : SECTIONS[section]?.[page]) ?? Missing;
+  const isFirst = useRef(true);
+  // The keyboard continues on the new page, rather than in the menu.
+  useLayoutEffect(() => {
+    if (!isFirst.current) document.querySelector("h1").focus({ preventScroll: true });
+    isFirst.current = false;
+    scrollTo(0, 0);
+  }, [page, subject]);
+  return html`<${Shown} key=${href(page, subject)} subject=${subject} query=${query} />`;
+}
+
+function Bar({ section }) {
+  const { data, error } = status.use();
+  const name = data ? plain(data.name ?? data.address ?? data.node_id) : "";
+  useEffect(() => {
+    document.title = `${error || (data && data.health !== "ok") ? "⚠ " : ""}${section ?? "No such page"} · ddhcp ${name}`;
+  });
+  return html`
+    <header>
+      <div class="bar">
+        <p class="brand"><img src="icon.svg" alt="" width="28" height="28" /><strong class="wide">ddhcp</strong><span class="clip">${name}</span></p>
+        <nav aria-label="Sections">
+          ${Object.entries(SECTIONS).map(([title, pages]) => html`
+            <a href=${href(Object.keys(pages)[0])} aria-current=${title === section ? "page" : null}>${title}</a>`)}
+        </nav>
+        <div class="tools">
+          <span id="health" role="status"><${Health} data=${data} error=${error} /></span>
+          <${Account} />
+          <button type="button" class="plain" aria-label="Toggle dark mode" onClick=${toggleTheme}>◐</button>
+        </div>
+      </div>
+      ${error && html`<p id="offline" role="alert">${error.status === 403 ? plain(error.message) : OFFLINE}</p>`}
+    </header>`;
+}
+
+function Footer() {
+  const { data } = status.use();
+  return html`
+    <footer class="quiet small">
+      ${data && `ddhcp ${data.version}, up ${duration(data.uptime_s)} · `}<a href="metrics">Metrics</a> · <a href="api/v1/openapi.json">API</a>
+    </footer>`;
+}
+
+function App() {
+  const { page } = route.use();
+  const section = Object.keys(SECTIONS).find((title) => Object.hasOwn(SECTIONS[title], page));
+  return html`<${Bar} section=${section} /><main><${Page} section=${section} /></main><${Footer} /><${ChangeDialog} /><${SignIn} /><${Notice} />`;
+}
+
+// The token is checked again after each outage, in case that the page was opened during one.
+function onStatus(result) {
+  const { token, caller } = session.get();
+  if (result.data && status.get().error && token && !caller) signIn(token).catch(console.warn);
+  status.set({ data: status.get().data, ...result });
+}
+
+document.body.replaceChildren();
+render(html`<${App} />`, document.body);
+if (session.get().token) signIn(session.get().token).catch(console.warn);
+poll(() => get("status", STATUS_TIMEOUT_MS), onStatus, STATUS_TIMING);
+followEvents();

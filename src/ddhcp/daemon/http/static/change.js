@@ -1,134 +1,162 @@
-// The dialog through which every change is made, and the notice that reports which nodes confirmed it.
+// The dialog through which every change is made: fill in, review the difference, apply.
 
-import { identify, send } from "./api.js";
-import { difference, totals } from "./difference.js";
-import { byId, element, setText } from "./dom.js";
-import { duration, nodeName, plain, shortList } from "./format.js";
-import { hasWriteToken, signIn, token } from "./token.js";
+import { send } from "./api.js";
+import { refresh } from "./data.js";
+import { Difference, totals } from "./difference.js";
+import { duration, nodeName, plain, plural, shortList } from "./format.js";
+import { Dialog, Prose, showNotice } from "./parts.js";
+import { askForToken, keepPerson, session } from "./session.js";
+import { html, shared, useEffect, useRef, useState } from "./view.js";
 
-const NOTICE_MS = 8000;
+const MAX_FILE_BYTES = 4 << 20; // the daemon closes the connection on a larger body, which hides its answer
 const UNCONFIRMED = { "opted-out": "opted out", older: "older version", "no-key": "no swarm key" };
+const OVERTAKEN = "Somebody else has changed the configuration meanwhile. Their change stays, except as shown here.";
 
-let current = null;
-let isPreviewed = false;
-let latestSubmission = 0;
-let noticeTimer = 0;
+const current = shared(null);
+let opened = 0;
 
-// form.fields: [{label, name, ...attributes of the input}]. form.request(values) returns {method, path, body}, or null
-// if there is nothing to change. form.done: the message on success. With form.hasPreview, a dry run comes first:
-// form.request(values, true).
-export function openForm(form) {
-  current = form;
-  setText("change-title", form.title);
-  setText("change-help", form.help);
-  setText("change-error", "");
-  showPreview(null);
-  byId("change-submit").disabled = false;
-  byId("change-fields").replaceChildren(...(form.fields ?? []).map(field));
-  showTokenField(!hasWriteToken());
-  byId("why").close();
-  byId("change").showModal();
-  previewIfReady();
+// change.request(FormData) resolves to {method, path, query, body}. change.fields(error) renders the inputs.
+// change.action: the button's text. change.done: the message on success. Optional:
+// - version: the version of the configuration that the user has seen.
+// - isWhole: the request replaces everything, so it cannot be repeated on top of somebody else's change.
+// - isImmediate: the request is no change of the configuration, so there is no difference to review.
+// - isReady: the fields are filled in, so the review starts at once.
+// - onDone(answer), and onProblems(problems), which takes over the errors in a document.
+export const openChange = (change) => current.set({ ...change, key: ++opened });
+
+export function checkedFile(file) {
+  if (file.size > MAX_FILE_BYTES) throw new Error(`${file.name} is larger than ${MAX_FILE_BYTES >> 20} MiB.`);
+  return file;
 }
 
-function previewIfReady() {
-  if (current.hasPreview && hasWriteToken() && byId("change-form").checkValidity()) submitForm();
-}
+export const Input = ({ label, ...attributes }) => html`
+  <label class="field">${label}<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${attributes} /></label>`;
 
-const ignoredColumns = ({ ignored_columns: columns = [] }) =>
-  columns.length ? [`Columns left out: ${plain(columns.join(", "))}. Only mac, address and name are read.`] : [];
-
-// Shows the answer to a dry run, or with null removes it.
-function showPreview(answer) {
-  isPreviewed = answer !== null;
-  const isNext = current.hasPreview && !isPreviewed;
-  setText("change-submit", isNext ? "Preview" : current.action);
-  byId("change-submit").className = current.isDestructive && !isNext ? "danger" : "primary";
-  byId("change-preview").replaceChildren();
-  if (!answer) return;
-  const warnings = ignoredColumns(answer).map((text) => element("p", { class: "warning" }, text));
-  byId("change-preview").append(element("p", {}, `${totals(answer)}.`), ...warnings, difference(answer));
-}
-
-export const submitForm = () => byId("change-form").requestSubmit();
-
-function showTokenField(isShown) {
-  byId("token-field").hidden = byId("token").disabled = !isShown;
-  if (!isShown) byId("token").value = "";
-}
-
-function field({ label, ...attributes }) {
-  const input = element("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
-  return element("label", {}, label, input);
-}
-
-// A warning stays until it is dismissed.
-export function showNotice(text, isWarning) {
-  clearTimeout(noticeTimer);
-  byId("notice").hidden = false;
-  byId("notice").dataset.state = isWarning ? "warning" : "ok";
-  setText("notice-text", plain(text));
-  if (!isWarning) noticeTimer = setTimeout(hideNotice, NOTICE_MS);
-}
-
-function hideNotice() {
-  byId("notice").hidden = true;
+function warningsOf({ warning, blocked_by: blocker, ignored = [], ignored_columns: columns = [] }) {
+  return [
+    warning,
+    blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,
+    columns.length && `Columns left out: ${columns.join(", ")}.`,
+    ignored.length && `Left out, as each server has its own: ${shortList(ignored)}.`,
+  ].filter(Boolean);
 }
 
 function report(done, answer) {
-  const { nodes: { confirmed = [], unconfirmed = [] } = {}, superseded = [], blocked_by: blocker } = answer;
-  const warnings = ignoredColumns(answer);
+  const { nodes: { confirmed = [], unconfirmed = [] } = {}, superseded = [] } = answer;
   const notes = confirmed.filter((node) => node.note).map((node) => `${nodeName(node)}: ${node.note}`);
   const missing = unconfirmed.map((node) => `${nodeName(node)} (${node.note ?? UNCONFIRMED[node.why] ?? node.why})`);
-  if (missing.length) warnings.push(`Not confirmed by ${shortList(missing)}.`);
-  if (notes.length) warnings.push(`${shortList(notes)}.`);
-  if (superseded.length) warnings.push(`Overwritten by a concurrent change: ${shortList(superseded)}.`);
-  if (answer.warning) warnings.push(answer.warning);
-  if (blocker) {
-    const holder = blocker.hostname || blocker.mac;
-    warnings.push(`${blocker.address} is still leased to ${holder} for up to ${duration(blocker.expires_in_s)}.`);
-  }
+  const warnings = [
+    missing.length && `Not confirmed by ${shortList(missing)}.`,
+    notes.length && `${shortList(notes)}.`,
+    superseded.length && `Overwritten by a concurrent change: ${shortList(superseded)}.`,
+    ...warningsOf(answer),
+  ].filter(Boolean);
   const summary = confirmed.length ? `${done} Confirmed by ${shortList(confirmed.map(nodeName))}.` : done;
   showNotice([summary, ...warnings].join(" "), warnings.length > 0);
 }
 
-async function submit(event) {
-  event.preventDefault();
-  const form = current;
-  const submission = ++latestSubmission;
-  const isShown = () => current === form && byId("change").open;
-  const isPreview = Boolean(form.hasPreview) && !isPreviewed;
-  const trimmed = ([name, value]) => [name, value instanceof File ? value : value.trim()];
-  const values = Object.fromEntries([...new FormData(event.target)].map(trimmed));
-  setText("change-error", "");
-  byId("change-submit").disabled = true;
-  try {
-    const request = form.request(values, isPreview);
-    const entered = byId("token").value.trim();
-    if (entered && (await signIn(entered, identify))) showTokenField(!hasWriteToken());
-    const answer = request && (await send(request, entered || token()));
-    if (isPreview) {
-      if (submission !== latestSubmission) return; // another file was chosen meanwhile
-      if (isShown()) showPreview(answer);
-    } else {
-      if (answer) {
-        report(form.done, answer);
-        document.dispatchEvent(new Event("changed"));
-      }
-      if (isShown()) byId("change").close();
-    }
-  } catch (error) {
-    if (error.status === 401) showTokenField(true);
-    if (isShown()) setText("change-error", error.message.split("\n").map(plain).join("\n"));
-    else showNotice(`${form.title}: ${error.message}`, true);
-  }
-  if (isShown()) byId("change-submit").disabled = false;
+// A label outside a reservation is no entry of the configuration, so the difference lacks it.
+function summaryOf(answer) {
+  const parts = [answer.changes.length && totals(answer), answer.labelled && `${plural(answer.labelled, "label")} changed`];
+  return parts.filter(Boolean).join(", ") || totals(answer);
 }
 
-byId("change-form").addEventListener("submit", submit);
-byId("change-fields").addEventListener("change", () => {
-  showPreview(null);
-  previewIfReady();
-});
-byId("change-cancel").addEventListener("click", () => byId("change").close());
-byId("notice-close").addEventListener("click", hideNotice);
+function Review({ answer }) {
+  const hit = answer.clients_affected;
+  return html`
+    ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
+    <p><strong>${summaryOf(answer)}.</strong> ${hit === 0 && "No client loses its address."}</p>
+    ${hit > 0 && html`<p class="warning">${plural(hit, "running lease")} will not be renewed.</p>`}
+    ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
+    <${Difference} ...${answer} />`;
+}
+
+// Resolves to {review} if the user has a difference to look at first, and else to {answer}.
+async function attempt(change, request, review) {
+  if (change.isImmediate) return { answer: await send(request) };
+  const base = review?.version ?? change.version;
+  try {
+    const answer = await send(request, { dry_run: !review, base_version: base });
+    return review ? { answer } : { review: answer };
+  } catch (error) {
+    if (error.status !== 409 || base === undefined || change.isWhole) throw error;
+    const answer = await send(request, { dry_run: true });
+    if (answer.version === base) throw error;
+    return { review: { ...answer, isOvertaken: true } };
+  }
+}
+
+function Change({ change }) {
+  const { person, caller } = session.use();
+  const [{ review, error, isBusy }, setState] = useState({});
+  const [asksForName] = useState(!person && !caller.named && !change.isImmediate);
+  const [form, outcome, latest] = [useRef(), useRef(), useRef(0)];
+  const isOpen = () => current.get() === change;
+  const close = () => isOpen() && current.set(null);
+
+  async function submit(event) {
+    event?.preventDefault();
+    if (isBusy) return;
+    const number = ++latest.current;
+    const data = new FormData(form.current);
+    if (data.get("person")?.trim()) keepPerson(data.get("person").trim());
+    setState({ review, isBusy: true });
+    try {
+      const result = await attempt(change, await change.request(data), review);
+      if (result.answer) {
+        report(change.done, result.answer);
+        close();
+        change.onDone?.(result.answer, data);
+        refresh(true);
+      } else if (number === latest.current) setState(result);
+    } catch (failure) {
+      if (failure.status === 401) askForToken(false);
+      if (failure.problems && change.onProblems) {
+        close();
+        change.onProblems(failure.problems);
+      } else if (isOpen()) setState({ error: failure.message });
+      else showNotice(`${change.title}: ${failure.message}`, true);
+    }
+  }
+
+  // What was reviewed is no longer what would be sent.
+  function onInput({ target }) {
+    if (target.name === "person") return;
+    latest.current++;
+    setState({});
+  }
+
+  useEffect(() => {
+    if (!change.isImmediate && (change.isReady || !change.fields)) submit();
+  }, []);
+  useEffect(() => {
+    const wrong = form.current.querySelector("[aria-invalid]");
+    if (wrong) wrong.focus();
+    else if (review || error) outcome.current.scrollIntoView({ block: "start" });
+  }, [review, error]);
+  const isFinal = change.isImmediate || review;
+  const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0);
+  return html`
+    <${Dialog} id="change" title=${change.title} onClose=${close}>
+      <form ref=${form} onSubmit=${submit} onInput=${onInput}>
+        <p class="quiet"><${Prose} text=${change.help} /></p>
+        ${change.fields?.(error)}
+        ${asksForName && html`<${Input} label="Your name, for the change log" name="person" required pattern=".*\\S.*" maxlength="64" />`}
+        <div ref=${outcome} class="outcome">
+          <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
+          <p class="error" role="alert">${error?.split("\n").map(plain).join("\n")}</p>
+        </div>
+        <div class="actions">
+          <button type="button" onClick=${close}>Cancel</button>
+          <button type="submit" class=${isRisky ? "danger" : "primary"} aria-disabled=${Boolean(isBusy)}>
+            ${isBusy ? "Working…" : isFinal ? change.action : "Review"}
+          </button>
+        </div>
+      </form>
+    <//>`;
+}
+
+export function ChangeDialog() {
+  const change = current.use();
+  return change && html`<${Change} key=${change.key} change=${change} />`;
+}

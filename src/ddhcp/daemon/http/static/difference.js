@@ -1,21 +1,41 @@
 // Shows the difference that a change makes to the shared configuration.
 
-import { element } from "./dom.js";
 import { count, plain } from "./format.js";
+import { html } from "./view.js";
 
 const MAX_SHOWN = 200;
+const CONTEXT = 40; // words and separators around a change
 
 export function totals({ counts }) {
   const parts = Object.entries(counts).filter(([, number]) => number).map(([what, number]) => `${count(number)} ${what}`);
   return parts.join(", ") || "No changes";
 }
 
-export function difference({ changes, changes_left_out: leftOut }) {
-  const line = (sign, key, value) =>
-    value === null ? [] : [element("li", { "data-sign": sign }, `${sign} ${plain(key)} = ${plain(value)}`)];
+// Leaves out the long unchanged stretches of a value such as the order of 500 subnets.
+function abridged(parts) {
+  const isKept = parts.map((_, at) => at < CONTEXT || parts.slice(at - CONTEXT, at + CONTEXT).some((part) => typeof part !== "string"));
+  return parts.map((part, at) => (isKept[at] ? part : isKept[at - 1] && " … "));
+}
+
+// An entry is one long line, so the words that the other version lacks are marked.
+function Line({ sign, name, value, other }) {
+  const words = (text) => plain(text).split(/([ ,[\]]+)/);
+  const known = new Set(words(other ?? value));
+  const parts = words(value).map((word, at) => (at % 2 || known.has(word) ? word : html`<mark>${word}</mark>`));
+  return value !== null && html`
+    <li data-sign=${sign}>
+      ${sign} ${plain(name)} = ${other === null ? parts : abridged(parts)}
+    </li>`;
+}
+
+export function Difference({ changes, changes_left_out: leftOut }) {
   const shown = changes.slice(0, MAX_SHOWN);
   const more = changes.length - shown.length + leftOut;
-  return element("ul", { class: "difference mono" },
-    ...shown.flatMap(({ key, before, after }) => [...line("−", key, before), ...line("+", key, after)]),
-    more ? element("li", {}, `… and ${count(more)} more`) : "");
+  return html`
+    <ul class="difference mono">
+      ${shown.map(({ key, before, after }) => html`
+        <${Line} sign="−" name=${key} value=${before} other=${after} />
+        <${Line} sign="+" name=${key} value=${after} other=${before} />`)}
+      ${more > 0 && html`<li>… and ${count(more)} more</li>`}
+    </ul>`;
 }

@@ -1,23 +1,22 @@
 // Light and dark mode: follows the system until the user chooses.
 
-import { byId } from "./dom.js";
+import { shared, stored } from "./view.js";
 
-export function initTheme(onChange) {
-  const prefersDark = matchMedia("(prefers-color-scheme: dark)");
-  const { dataset } = document.documentElement;
-  let chosen = null;
-  try { chosen = localStorage.getItem("theme"); } catch { /* storage is disabled */ }
+const prefersDark = matchMedia("(prefers-color-scheme: dark)");
+let chosen = stored((storage) => storage.getItem("theme"));
 
-  function apply() {
-    dataset.theme = chosen ?? (prefersDark.matches ? "dark" : "light");
-    onChange();
-  }
+export const theme = shared(null);
 
-  prefersDark.addEventListener("change", apply);
-  byId("theme").addEventListener("click", () => {
-    chosen = dataset.theme === "dark" ? "light" : "dark";
-    try { localStorage.setItem("theme", chosen); } catch { /* the choice lasts until the page is closed */ }
-    apply();
-  });
+function apply() {
+  document.documentElement.dataset.theme = chosen ?? (prefersDark.matches ? "dark" : "light");
+  theme.set(document.documentElement.dataset.theme);
+}
+
+export function toggleTheme() {
+  chosen = theme.get() === "dark" ? "light" : "dark";
+  stored((storage) => storage.setItem("theme", chosen));
   apply();
 }
+
+prefersDark.addEventListener("change", apply);
+apply();

@@ -1,0 +1,149 @@
+// Forms for subnets, classes, reservations and global settings. The daemon's schema supplies all of their fields.
+
+import { get, withQuery } from "./api.js";
+import { openChange } from "./change.js";
+import { plain } from "./format.js";
+import { Facts, Prose } from "./parts.js";
+import { html, useState } from "./view.js";
+
+const SUGGESTED_OPTIONS = { global: ["dns-servers", "domain-name"], subnet: ["dns-servers"] };
+
+export const entriesPath = (form, about) => withQuery("config/entries", { form, about });
+export const entryRequest = (body) => ({ method: "PATCH", path: "config/entries", body });
+
+function Field({ field, value = "", local, error }) {
+  const id = `field-${field.name}`;
+  const problem = error?.startsWith(`${field.name}: `) && error.slice(field.name.length + 2);
+  const attributes = {
+    id, name: field.name, required: field.required, disabled: local !== undefined,
+    "aria-describedby": `${id}-help`, "aria-invalid": problem ? "true" : null,
+  };
+  const shown = local ?? value;
+  const choices = [...new Set([...field.choices, shown])].filter(Boolean);
+  const example = field.example && !field.choices.length ? ` Example: \`${field.example}\`` : "";
+  return html`
+    <div class="field">
+      <label for=${id}>${field.name}</label>
+      ${field.choices.length ? html`
+        <select ...${attributes}>
+          <option value="">default: ${field.default}</option>
+          ${choices.map((choice) => html`<option defaultSelected=${choice === shown}>${choice}</option>`)}
+        </select>` : html`
+        <input ...${attributes} defaultValue=${shown} placeholder=${field.required ? "" : field.default} title=${field.accepts}
+          autocomplete="off" autocapitalize="off" spellcheck=${false} />`}
+      <p id=${`${id}-help`} class=${problem ? "small invalid" : "small quiet"}>
+        <${Prose} text=${problem || (local === undefined ? `${field.help}.${example}` : "Set in this server's own file.")} />
+      </p>
+    </div>`;
+}
+
+// A table of DHCP options. An empty row is always at the end.
+function Options({ field, value = {}, known, suggested, error }) {
+  const [initial] = useState([...new Set([...suggested, ...Object.keys(value)])]);
+  const [names, setNames] = useState([...initial, ""]);
+  const rename = (at, name) => setNames([...names.with(at, name), ...(at === names.length - 1 ? [""] : [])]);
+  return html`
+    <fieldset class="field">
+      <legend>${field.name}</legend>
+      <datalist id=${`known-${field.name}`}>${known.map(({ name, code }) => html`<option value=${name}>option ${code}</option>`)}</datalist>
+      ${names.map((name, at) => html`
+        <div class="option">
+          <input name=${`${field.name} name`} aria-label=${`Name of entry ${at + 1} in ${field.name}`} list=${`known-${field.name}`}
+            value=${name} placeholder="name or code" onInput=${({ target }) => rename(at, target.value)}
+            autocomplete="off" autocapitalize="off" spellcheck=${false} />
+          <input name=${`${field.name} value`} aria-label=${`Value of ${name || `entry ${at + 1}`} in ${field.name}`}
+            defaultValue=${value[initial[at]] ?? ""} placeholder=${known.find((each) => each.name === name)?.accepts ?? "value"}
+            aria-invalid=${error?.startsWith(`${field.name}.${name}: `) ? "true" : null}
+            autocomplete="off" autocapitalize="off" spellcheck=${false} />
+        </div>`)}
+      <p class="small quiet"><${Prose} text=${`${field.help}.`} /></p>
+    </fieldset>`;
+}
+
+function Fields({ schema, form, values, local, error }) {
+  const [network, setNetwork] = useState(values.network ?? "");
+  const family = form === "subnet" && network.includes(":") ? 6 : 4;
+  const fields = schema.forms[form].fields.filter((field) => field.families.includes(family) || field.name in values);
+  const show = (field) => (field.options ? html`
+    <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error}
+      known=${field.options === 6 || family === 6 ? schema.options6 : schema.options}
+      suggested=${(!field.group && SUGGESTED_OPTIONS[form]) || []} />` : html`
+    <${Field} key=${field.name} field=${field} value=${values[field.name]} local=${local[field.name]} error=${error} />`);
+  const inGroup = (group) => fields.filter((field) => field.group === group);
+  const isOpen = (field) => field.name in values || error?.startsWith(field.name);
+  return html`
+    <div class="fields" onInput=${({ target }) => target.name === "network" && setNetwork(target.value)}>
+      ${inGroup(null).map(show)}
+      ${[...new Set(fields.map((field) => field.group))].filter(Boolean).sort().map((group) => html`
+        <details key=${group} ref=${(node) => node && inGroup(group).some(isOpen) && (error || !node.isConnected) && (node.open = true)}>
+          <summary>${group}</summary>
+          <div class="fields">${inGroup(group).map(show)}</div>
+        </details>`)}
+    </div>`;
+}
+
+function changedOptions(data, table, before = {}) {
+  const texts = data.getAll(`${table} value`).map((text) => text.trim());
+  const rows = data.getAll(`${table} name`).map((name, at) => [name.trim(), texts[at]]).filter(([, text]) => text);
+  const after = Object.fromEntries(rows);
+  if ("" in after) throw new Error(`${table}: the value ${after[""]} has no name`);
+  if (Object.keys(after).length < rows.length) throw new Error(`${table}: an option is given twice`);
+  const changed = Object.keys({ ...before, ...after }).filter((name) => before[name] !== after[name]);
+  return changed.length ? Object.fromEntries(changed.map((name) => [name, after[name] ?? ""])) : undefined;
+}
+
+// Only edited fields are sent, so that a concurrent change to another field survives.
+function changedValues(data, fields, before) {
+  return Object.fromEntries(fields.map(({ name, options }) => {
+    if (options) return [name, changedOptions(data, name, before[name])];
+    const text = data.get(name)?.trim();
+    return [name, text === (before[name] ?? "") ? undefined : text];
+  }));
+}
+
+// Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields.
+export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, ...change }) {
+  const schema = await get("schema");
+  const { help, fields } = schema.forms[form];
+  const isShared = Object.keys(entry.values).length > 0;
+  // A required field names the entry, so the shared one needs it even if this server's file has it too.
+  const naming = fields.filter(({ name, required }) => required && name in entry.local).map(({ name }) => name);
+  const local = Object.fromEntries(Object.entries(entry.local).filter(([name]) => !naming.includes(name)));
+  const values = { ...Object.fromEntries(naming.map((name) => [name, entry.local[name]])), ...entry.values, ...preset };
+  openChange({
+    title,
+    version,
+    help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
+    fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} error=${error} />`,
+    request: (data) => entryRequest({ form, key: isShared ? entry.key : undefined, values: changedValues(data, fields, entry.values) }),
+    action: "Apply",
+    done: "Saved.",
+    ...change,
+  });
+}
+
+// The settings of an entry, as they apply on this server.
+export function EntryFacts({ entry, without = [] }) {
+  const flat = (values) => Object.entries(values).flatMap(([name, value]) =>
+    (typeof value === "string" ? [[name, value]] : Object.entries(value).map(([option, text]) => [`${name}.${option}`, text])));
+  const own = flat(entry.local).map(([name, text]) => [name, `${text} (this server's file)`]);
+  const rows = [...new Map([...flat(entry.values), ...own])].filter(([name]) => !without.includes(name));
+  return html`
+    <${Facts} rows=${rows.map(([name, text]) => [plain(name), plain(text)])} />
+    ${entry.why_not && html`<p class="warning">Not fully in force on this server: ${plain(entry.why_not)}</p>`}`;
+}
+
+export function removeEntry(key, version, onDone) {
+  openChange({
+    title: `Delete ${plain(key)}`,
+    help: "Applies to all servers.",
+    version,
+    onDone,
+    request: () => (key.startsWith("reservation ")
+      ? entryRequest({ form: "reservation", key, remove: true })
+      : { method: "POST", path: "config/remove", body: { keys: [key] } }),
+    action: "Delete",
+    isDestructive: true,
+    done: "Deleted.",
+  });
+}

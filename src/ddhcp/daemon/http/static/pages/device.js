@@ -1,0 +1,189 @@
+// The page of one device or address: leases, reservations, recent decisions and history.
+
+import { withQuery } from "../api.js";
+import { Input, openChange } from "../change.js";
+import { status, useData } from "../data.js";
+import { count, dateAndTime, duration, plain, shortList } from "../format.js";
+import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
+import { Action, Empty, Facts, Head, Loading, Panel, Pill, Prose } from "../parts.js";
+import { href, setQuery } from "../route.js";
+import { html } from "../view.js";
+
+const MAX_PAST = 200;
+const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
+const LEVELS = { leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning" };
+
+export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
+
+export function State({ device }) {
+  const state = device.why_not && device.state === "reserved" ? "ignored" : device.state;
+  return html`<${Pill} level=${LEVELS[state]}>${state}<//>`;
+}
+
+// Returns [text, the reason if the time is unknown].
+export function lastSeen({ heard_ago_s: ago, leases, node }) {
+  if (ago !== null) return [`${duration(ago)} ago`];
+  if (!leases.length) return ["no lease", "No server has a lease for this device."];
+  if (!node) return ["no report", "The server that holds the lease has not reported it."];
+  return ["not renewed yet", "Its server has restarted or taken over since the last renewal. Times of renewals are not stored."];
+}
+
+// Opens a new reservation of the addresses that a device has now.
+export function reserve({ mac, duid, label, hostname, leases }) {
+  const leased = leases.filter(({ state }) => state === "leased");
+  const first = (type) => leased.find((lease) => lease.type === type)?.address;
+  const preset = {
+    ...(mac ? { mac } : { duid }),
+    address: [first(undefined), first("address")].filter(Boolean).join(", "),
+    prefix: first("prefix"),
+    hostname: HOST_NAME.test(hostname ?? "") && hostname,
+    name: status.get().data?.key?.mode === "strict" && label, // other swarms keep labels apart
+  };
+  const given = Object.fromEntries(Object.entries(preset).filter(([, value]) => value));
+  return editEntry({ form: "reservation", title: "Add a reservation", preset: given, isReady: leased.length > 0 });
+}
+
+export const deny = (mac) => openChange({
+  title: "Deny a device",
+  help: "No server will grant or renew a lease for it. It can use its current address until that lease expires.",
+  fields: () => html`<${Input} label="MAC address" name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
+  isReady: Boolean(mac),
+  request: (data) => ({ method: "PUT", path: `denied/${encodeURIComponent(data.get("mac").trim())}` }),
+  action: "Deny",
+  isDestructive: true,
+  done: "Device denied.",
+});
+
+const allow = (mac) => openChange({
+  title: `Allow ${mac}`,
+  help: "Removes the device from the deny list on all servers.",
+  request: () => ({ method: "DELETE", path: `denied/${mac}` }),
+  action: "Allow",
+  done: "Device allowed.",
+});
+
+const setLabel = (device, version) => openChange({
+  title: `Label ${deviceName(device)}`,
+  help: "A label is for people, and may be any text. Neither the device nor DNS gets it.",
+  version,
+  fields: () => html`<${Input} label="Label" name="label" defaultValue=${device.label ?? ""} maxlength="64" />`,
+  request: (data) => ({ method: "PUT", path: `hosts/${device.id}`, body: { label: data.get("label").trim() } }),
+  action: "Apply",
+  done: "Label saved.",
+});
+
+const release = (lease) => openChange({
+  title: `Release ${lease.address}`,
+  help: "The device is not notified, and may use the address until it next renews.",
+  // Naming the holder protects another client that got the address while the dialog was open.
+  request() {
+    const holder = new URLSearchParams(lease.duid ? { duid: lease.duid } : { mac: lease.mac, client_id: lease.client_id ?? "" });
+    return { method: "DELETE", path: `leases/${lease.address}?${holder}` };
+  },
+  action: "Release",
+  isImmediate: true,
+  isDestructive: true,
+  done: `${lease.address} released.`,
+});
+
+function Lease(lease) {
+  const { address, state, expires_in_s: left, node, there_s: there } = lease;
+  const end = left < 0 ? `ended ${duration(-left)} ago` : state === "leased" && `time left: ${duration(left)}`;
+  const place = node && `at ${plain(node)}${there === null ? "" : ` for ${duration(there)}`}`;
+  return html`
+    <li key=${address} class="head">
+      <div>
+        <p><span class="mono">${address}</span> <${Pill} level=${LEVELS[state]}>${state}<//></p>
+        <p class="quiet small">${[end, place].filter(Boolean).join(" · ")}</p>
+      </div>
+      ${state === "leased" && html`<${Action} run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
+    </li>`;
+}
+
+function Reservations({ device, version, entries }) {
+  const edit = (entry) => editEntry({ form: "reservation", title: "Edit the reservation", version, entry });
+  const add = html`<${Action} run=${() => reserve(entries.length ? { ...device, leases: [] } : device)}>${entries.length ? "Add another" : "Reserve"}<//>`;
+  return html`
+    <${Panel} id="reservations" title="Reservation and boot file" tools=${device && (device.mac || device.duid) && add}>
+      ${entries.map((entry) => html`
+        <div key=${entry.key} class="entry">
+          <${EntryFacts} entry=${entry} />
+          <div class="tools">
+            <${Action} run=${() => edit(entry)}>Edit reservation<//>
+            <${Action} run=${() => removeEntry(entry.key, version)}>Delete reservation<//>
+          </div>
+        </div>`)}
+      ${device?.is_local && html`<p class="quiet">This server's own file reserves or denies the device; change that there.</p>`}
+      ${!entries.length && !device?.is_local && html`<p class="quiet">None. A reservation gives a device a fixed address, a boot file or options.</p>`}
+    <//>`;
+}
+
+function Decision({ ago_s: ago, message, address, outcome, times, why }) {
+  const text = [message, address && `for ${address}`, outcome, times > 1 && `(${times} times)`].filter(Boolean).join(" ");
+  return html`<li><span class="quiet">${duration(ago)} ago: </span>${plain(why ? `${text}: ${why}` : text)}</li>`;
+}
+
+function PastLease(row) {
+  const end = row.ended_at ? `to ${dateAndTime(row.ended_at)}` : `last renewed ${dateAndTime(row.heard_at)}`;
+  const port = [row.remote_id, row.circuit_id].filter(Boolean).join(" ");
+  const holder = row.mac ?? row.duid;
+  return html`
+    <li>
+      <p><a href=${href("devices", row.address)}>${row.address}</a> · <a href=${href("devices", holder)}>${holder}</a> ${plain(row.hostname ?? "")}</p>
+      <p class="quiet small">${plain([`${dateAndTime(row.began_at)}, ${end}`, row.node, port && `port ${port}`].filter(Boolean).join(" · "))}</p>
+    </li>`;
+}
+
+function History({ subject, at = "" }) {
+  const time = Math.floor(new Date(at) / 1000);
+  const loaded = useData(withQuery(`past/${encodeURIComponent(subject)}`, { at: time >= 0 ? time : "" }), { everyMs: 60000 });
+  const { history = [], history6 = [], silent = [], kept_s: kept } = loaded.data ?? {};
+  const rows = [...history, ...history6].toSorted((a, b) => b.began_at - a.began_at);
+  const isOff = kept === 0 || loaded.error?.status === 409;
+  return html`
+    <${Panel} id="history" title="History" tools=${!isOff && html`
+      <input type="datetime-local" aria-label="Only leases at this time" min="1971-01-01T00:00" value=${at}
+        onChange=${({ target }) => setQuery({ at: target.value })} />`}>
+      ${!isOff && html`<${Loading} ...${loaded} />`}
+      <ol class="entries">${rows.slice(0, MAX_PAST).map(PastLease)}</ol>
+      <p class="quiet small">
+        ${isOff && html`This server keeps no history. Set store.history in the <a href=${href("settings")}>global settings</a>. `}
+        ${kept > 0 && `${rows.length ? "" : "No lease found. "}Leases are kept for ${duration(kept)}. `}
+        ${rows.length > MAX_PAST && `Showing ${MAX_PAST} of ${count(rows.length)}; enter a time to narrow it. `}
+        ${silent.length > 0 && `No answer from ${plain(shortList(silent))}.`}
+      </p>
+    <//>`;
+}
+
+export function Device({ subject, query }) {
+  const loaded = useData(`devices/${encodeURIComponent(subject)}`);
+  const { device, because = [], decisions = [], decisions6 = [] } = loaded.data ?? {};
+  const own = useData(loaded.data && entriesPath("reservation", [device?.id ?? subject, device?.duid].filter(Boolean).join(" ")));
+  const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
+  const [seen, why] = device ? lastSeen(device) : [];
+  return html`
+    <${Head} title=${device ? deviceName(device) : plain(subject)}>
+      ${device?.mac && html`
+        <${Action} run=${() => setLabel(device, own.data?.version)}>Label<//>
+        ${device.on_deny_list ? html`<${Action} run=${() => allow(device.mac)}>Allow<//>` : html`<${Action} run=${() => deny(device.mac)}>Deny<//>`}`}
+    <//>
+    <${Loading} ...${loaded} />
+    <div class="columns">
+      ${device && html`
+        <${Panel} id="device" title="Device" tools=${html`<${State} device=${device} />`}>
+          <${Facts} rows=${[
+            ["Host name", device.hostname && plain(device.hostname)], ["MAC address", device.mac], ["DUID", device.duid],
+            ["Vendor", device.maker], ["Last seen", why ?? seen],
+          ]} />
+          <ul class="entries">${device.leases.map(Lease)}</ul>
+        <//>`}
+      ${own.data && (device || own.data.entries.length > 0) && html`<${Reservations} device=${device} ...${own.data} />`}
+      ${loaded.data && html`
+        <${Panel} id="decisions" title="How it is served">
+          <ul class="reasons">${because.map((text) => html`<li><${Prose} text=${text} /></li>`)}</ul>
+          <h3>Recent decisions of this server</h3>
+          ${recent.length ? html`<ol class="entries small">${recent.map(Decision)}</ol>` : html`<${Empty}>None.<//>`}
+        <//>`}
+      <${History} subject=${subject} at=${query.at} />
+    </div>`;
+}

@@ -1,0 +1,149 @@
+// The list of devices, with search, filters, import and export.
+
+import { read, saveFile, TIMEOUT_MS, withQuery } from "../api.js";
+import { checkedFile, Input, openChange } from "../change.js";
+import { status, useData } from "../data.js";
+import { count, nodeName, plain, plural, shortList } from "../format.js";
+import { editEntry } from "../forms.js";
+import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
+import { href, setQuery } from "../route.js";
+import { html, useEffect, useState } from "../view.js";
+import { deny, deviceName, lastSeen, reserve, State } from "./device.js";
+import { allSubnets, subnetLabel } from "./subnets.js";
+
+const PAGE = 100;
+const MAX_ROWS = 1000;
+const MAX_ADDRESSES = 4; // in one row
+const DEBOUNCE_MS = 200;
+const SHOWN = { current: "Current", leased: "With a lease", reserved: "Reserved", denied: "Denied", ended: "Ended leases", all: "All" };
+// [title, sort order, class]
+const COLUMNS = [["Name", "name"], ["Address", "address"], ["Hardware", "maker", "wide"], ["Server", "node", "widest"], ["Last seen", "heard", "wide"]];
+const MISSING = {
+  silent: "is not responding",
+  private: "does not share its clients",
+  classic: "runs ddhcpd",
+  older: "runs an older version",
+  endless: "did not finish its list",
+};
+
+async function download(path, name) {
+  const response = await read(withQuery(path, { family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
+  saveFile(await response.blob(), name);
+  const omitted = response.headers.get("ddhcp-omitted");
+  if (omitted) showNotice(`${name} omits ${omitted}.`, true);
+}
+
+const importFile = () => openChange({
+  title: "Import reservations",
+  help: "Adds or updates reservations on all servers from columns such as mac, address and name. Others stay as they are.",
+  fields: () => html`<${Input} label="CSV file" name="file" type="file" accept=".csv,.tsv,.txt,text/csv" required />`,
+  request: (data) => ({ method: "POST", path: "hosts.csv", query: { source: data.get("file").name }, body: checkedFile(data.get("file")) }),
+  action: "Import",
+  done: "Reservations imported.",
+});
+
+function gapsOf(nodes) {
+  return [
+    nodes.too_many_clients && "there are more clients than one server can list",
+    ...nodes.missing.map((node) => `${nodeName(node)} ${MISSING[node.why] ?? node.why}`),
+    nodes.waiting && `${plural(nodes.waiting, "server")} still answering`,
+  ].filter(Boolean);
+}
+
+function Row({ device }) {
+  const { label, hostname, addresses, reserved } = device;
+  const more = addresses.length - MAX_ADDRESSES;
+  const [seen, why] = lastSeen(device);
+  return html`
+    <tr>
+      <td>
+        <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
+        ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
+      </td>
+      <td class="addresses mono">
+        ${addresses.slice(0, MAX_ADDRESSES).map((address) => html`
+          <p class=${address.includes(":") ? "ipv6" : null}>${address}${reserved.includes(address) && html`<span class="star" role="img" aria-label="reserved" title="Reserved"> ★</span>`}</p>`)}
+        ${more > 0 && html`<p class="quiet">and ${count(more)} more</p>`}
+      </td>
+      <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.maker}</p></td>
+      <td class="widest clip server">${plain(device.node)}</td>
+      <td class="wide" title=${why}>${seen}</td>
+      <td class="state"><${State} device=${device} /></td>
+      <td class="wide end">
+        ${device.state === "leased" && !device.has_reservation && html`
+          <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${addresses[0]}`}>Reserve<//>`}
+      </td>
+    </tr>`;
+}
+
+function Table({ devices, sort = "address", descending }) {
+  const order = (column) => setQuery({ sort: column, descending: column === sort && !descending ? "true" : "" });
+  return html`
+    <table id="devices" class="rows devices">
+      <thead><tr>
+        ${COLUMNS.map(([title, column, size]) => html`
+          <th class=${size} aria-sort=${column === sort ? (descending ? "descending" : "ascending") : null}>
+            <button type="button" class="plain" onClick=${() => order(column)}>${title}</button>
+          </th>`)}
+        <th class="wide">State</th><th class="wide"><span class="hidden">Actions</span></th>
+      </tr></thead>
+      <tbody>${devices.map((device) => html`<${Row} key=${device.id} device=${device} />`)}</tbody>
+    </table>`;
+}
+
+function Filters({ search = "", show = "current", subnet = "", total }) {
+  const [text, setText] = useState(search);
+  const { data } = useData(total === undefined ? null : "subnets", { everyMs: 60000 }); // the devices come first
+  const options = new Map([["", "All subnets"], [subnet, subnet || "All subnets"], ...allSubnets(data).map((each) => [each.network, subnetLabel(each)])]);
+  useEffect(() => setText(search), [search]);
+  useEffect(() => {
+    const timer = setTimeout(() => text !== search && setQuery({ search: text }), DEBOUNCE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  const select = (name, label, value, choices) => html`
+    <select aria-label=${label} value=${value} onChange=${({ target }) => setQuery({ [name]: target.value })}>
+      ${choices.map(([each, title]) => html`<option key=${each} value=${each}>${title}</option>`)}
+    </select>`;
+  return html`
+    <div class="filters" role="search">
+      <input type="search" aria-label="Search devices" placeholder="Name, address, MAC or vendor" maxlength="400" spellcheck=${false}
+        value=${text} onInput=${({ target }) => setText(target.value)} />
+      ${select("show", "Kind of devices", show, Object.entries(SHOWN))}
+      ${select("subnet", "Subnet", subnet, [...options])}
+      <span id="total" class="quiet" role="status">${total === undefined ? "…" : count(total)}</span>
+    </div>`;
+}
+
+export function Devices({ query: { search, show, subnet, sort, descending } }) {
+  const [limit, setLimit] = useState(PAGE);
+  const path = withQuery("devices", { search: search?.trim(), show, subnet, sort, descending, limit });
+  const isPlain = !search && !subnet && !sort && limit === PAGE;
+  const loaded = useData(path, { firstPath: isPlain && `${path}&quick=true` });
+  const { devices = [], total, nodes } = loaded.data ?? {};
+  const isWhole = loaded.data && !loaded.isStale;
+  const gaps = isWhole ? gapsOf(nodes) : [];
+  return html`
+    <${Head} title="Devices">
+      <${Action} class="primary" run=${() => editEntry({ form: "reservation", title: "Add a reservation" })}>Add reservation<//>
+      <${Action} run=${() => deny("")}>Deny a device<//>
+      <${Action} run=${importFile} aria-label="Import reservations">Import<//>
+    <//>
+    <${Panel}>
+      <${Filters} search=${search} show=${show} subnet=${subnet} total=${isWhole ? total : undefined} />
+      ${gaps.length > 0 && html`<p id="missing" class="warning">The list may be incomplete: ${shortList(gaps)}.</p>`}
+      <${Loading} data=${isWhole || devices.length} error=${loaded.error} />
+      ${devices.length > 0 && html`<${Table} devices=${devices} sort=${sort} descending=${descending} />`}
+      ${isWhole && !total && html`
+        <${Empty}>
+          ${search || subnet || show ? "No device matches. " : "No device has a lease or a reservation yet."}
+          ${search && html`<a href=${href("devices", search.trim())}>Look up ${plain(search)}</a> in the history and recent decisions.`}
+        <//>`}
+      ${isWhole && total > limit && (limit < MAX_ROWS
+        ? html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`
+        : html`<${Empty}>Search or filter to find the other devices.<//>`)}
+    <//>
+    <div class="tools">
+      <${Button} run=${() => download("clients.csv", "clients.csv")}>Export leases<//>
+      <${Button} run=${() => download("hosts.csv", "reservations.csv")}>Export reservations<//>
+    </div>`;
+}

@@ -1,0 +1,110 @@
+// The first page: whether every subnet is redundant, what needs attention, and use over time.
+
+import { send } from "../api.js";
+import { refresh, status, useData } from "../data.js";
+import { count, plain, plural, round, shortList } from "../format.js";
+import { Action, Head, Loading, Panel } from "../parts.js";
+import { Problem } from "../remedies.js";
+import { href } from "../route.js";
+import { Sparkline } from "../sparkline.js";
+import { html, shared } from "../view.js";
+import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
+
+const MAX_SUBNETS = 8;
+
+const check = shared({}); // {isRunning} or {answer}
+
+// Returns [level, headline, detail]. Only evidence for every subnet makes it "Redundant".
+function verdict({ data, error }) {
+  if (error || !data) return [null, error ? "Unknown" : "…", error ? "This server is not responding." : ""];
+  const { redundant, unproven, single, none } = data.subnet_redundancy;
+  const { peers, ...leases } = data.redundancy;
+  const unreplicated = leases.unreplicated + leases.unreplicated6;
+  const up = peers.filter((peer) => peer.state === "up");
+  const total = redundant + unproven + single + none;
+  const some = (number, what) => `${count(number)} of ${plural(total, "subnet")} ${number === 1 ? "has" : "have"} ${what}.`;
+  if (!total) return [null, "No subnets", "There are no addresses to lease."];
+  if (none) return ["failing", "Not redundant", some(none, "no server")];
+  if (data.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
+  if (up.length && !unreplicated && !peers.some((peer) => peer.partner) && redundant < total) {
+    return ["ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."];
+  }
+  if (single) return ["warning", "Not redundant", some(single, "only one server")];
+  if (unreplicated) return ["warning", "Degraded", `Too few replicas for ${plural(unreplicated, "lease")}.`];
+  if (up.length < peers.length) return ["warning", "Degraded", `${count(up.length)} of ${plural(peers.length, "failover peer")} up.`];
+  if (unproven) return [null, "Unproven", `${some(unproven, "no evidence yet that clients reach two servers")} A check finds out.`];
+  return ["ok", "Redundant", "In every subnet, clients' messages reach at least two servers."];
+}
+
+async function runCheck() {
+  if (check.get().isRunning) return;
+  check.set({ isRunning: true });
+  try {
+    check.set({ answer: await send({ method: "POST", path: "check" }) });
+    refresh(true);
+  } catch (error) {
+    check.set({});
+    throw error;
+  }
+}
+
+function CheckResult({ answer: { servers, subnets, findings }, known, networks }) {
+  const names = servers.map(({ name, state }) => plain(name) + (state === "checked" ? "" : ` (${state})`));
+  const others = findings.filter(({ text }) => !known.some((problem) => problem.text === text));
+  const result = findings.length ? plural(findings.length, "finding") : "nothing found";
+  return html`
+    <p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)}: ${result}.</p>
+    <ul class="problems">${others.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>`;
+}
+
+function Charts() {
+  const { data: { samples = [], every_s: interval } = {} } = useData("history", { everyMs: 10000 });
+  const total = (sample, name) => sample[name] + sample[`${name}6`];
+  const rates = samples.slice(1).map((sample, at) => {
+    const seconds = sample.time - samples[at].time;
+    const requests = total(sample, "requests") - total(samples[at], "requests");
+    return [sample.time, requests < 0 || seconds > 3 * interval ? null : requests / seconds];
+  });
+  const charts = [
+    ["Addresses in use", samples.map((sample) => [sample.time, sample.used])],
+    ["Leases on this server", samples.map((sample) => [sample.time, total(sample, "leased")])],
+    ["Requests per second", rates],
+  ];
+  const latest = (points) => points.at(-1)?.[1] ?? null;
+  return html`
+    <div class="cards">
+      ${charts.map(([title, points]) => html`
+        <section class="panel card">
+          <h2>${title}</h2>
+          <p class="big">${latest(points) === null ? "–" : count(Number(round(latest(points))))}</p>
+          <${Sparkline} points=${points} label=${`${title} in the last hour`} />
+        </section>`)}
+    </div>`;
+}
+
+export function Overview() {
+  const current = status.use();
+  const { isRunning, answer } = check.use();
+  const loaded = useData("subnets");
+  const subnets = byUrgency(allSubnets(loaded.data));
+  const networks = subnets.map(({ network }) => network);
+  const [level, headline, detail] = verdict(current);
+  const problems = current.data?.problems ?? [];
+  return html`
+    <${Head} title="Overview">
+      <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
+    <//>
+    <section class="panel verdict" data-level=${level} aria-label="Redundancy">
+      <p id="verdict" role="status">${headline}</p>
+      <p id="verdict-detail" class="quiet">${detail}</p>
+      <div role="status">${answer && html`<${CheckResult} answer=${answer} known=${problems} networks=${networks} />`}</div>
+    </section>
+    ${problems.length > 0 && html`
+      <${Panel} title="Needs attention">
+        <ul id="problems" class="problems">${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>
+      <//>`}
+    <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
+      ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
+    <//>
+    <${Charts} />`;
+}

@@ -1,0 +1,79 @@
+// The servers and their states, and how to add one.
+
+import { status, useData } from "../data.js";
+import { count, duration, nodeName, plain, plural } from "../format.js";
+import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
+import { Command, Commands } from "../remedies.js";
+import { html } from "../view.js";
+
+export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "Events"]];
+const MAX_SHOWN = 200;
+const LOOPBACK = /^(localhost|127\..*|\[::1\])$/;
+
+function ThisServer({ name, address, version, uptime_s: uptime, client_interfaces: interfaces, leases, ipv6 }) {
+  const leased = leases.leased + (ipv6?.leases.leased ?? 0);
+  return html`
+    <li>
+      <p><strong>${nodeName({ name, address })}</strong> <${Pill}>this server<//></p>
+      <p class="quiet small">
+        ddhcp ${version} · ${address} · up ${duration(uptime)} · ${plural(leased, "lease")} · serves ${interfaces.join(", ") || "no interface"}
+      </p>
+    </li>`;
+}
+
+// `failover` is missing for a peer that shares no leases with this server. Its names and texts are the daemon's.
+function Peer({ peer, failover }) {
+  const { state, phase, meaning, command, ends_s: ends, at_end: atEnd } = failover ?? peer;
+  const facts = [
+    peer.software || peer.kind,
+    peer.reached_at,
+    `heard ${duration(failover?.silent_s ?? peer.heard_ago_s)} ago`,
+    peer.loss > 0 && `${Math.round(peer.loss * 100)}% loss`,
+    failover && (failover.partner ? "failover partner" : "keeps replicas"),
+  ];
+  const advice = command ? `\`${command}\`` : "";
+  return html`
+    <li class="head">
+      <div>
+        <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${phase ?? state}<//></p>
+        ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`} <${Prose} text=${advice} /></p>`}
+        <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
+      </div>
+      <div class="tools">
+        <${Commands} text=${advice} />
+        ${failover && state !== "up" && !advice.includes(" retire ") && html`<${Command} name="retire" argument=${peer.name || peer.address} />`}
+      </div>
+    </li>`;
+}
+
+function AddServer({ hasKey }) {
+  const host = LOOPBACK.test(location.hostname) ? "SERVER" : location.hostname.replace(/^\[|\]$/g, "");
+  return html`
+    <${Panel} id="join" title="Add a server">
+      ${hasKey ? html`
+        <p>Install ddhcp on the new machine, and run there${host === "SERVER" && ", with this server's address"}:</p>
+        <pre class="command">sudo ddhcp join ${host}</pre>
+        <p class="quiet">It asks for the join token, which contains the swarm key. <code>sudo ddhcp init</code> on this server prints the token.</p>` : html`
+        <p>This swarm has no key, so start ddhcp on the new machine with the same settings as here.</p>`}
+    <//>`;
+}
+
+export function Servers() {
+  const { data } = status.use();
+  const loaded = useData(`peers?limit=${MAX_SHOWN}`);
+  const failover = new Map(data?.redundancy.peers.map((peer) => [peer.address, peer]));
+  const peers = [...new Map([...failover, ...(loaded.data?.peers ?? []).map((peer) => [peer.address, peer])]).values()];
+  peers.sort((a, b) => failover.has(b.address) - failover.has(a.address) || nodeName(a).localeCompare(nodeName(b)));
+  return html`
+    <${Head} title="Servers" tabs=${TABS} />
+    <${Panel}>
+      <ul id="servers" class="entries">
+        ${data && html`<${ThisServer} ...${data} />`}
+        ${peers.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} />`)}
+      </ul>
+      <${Loading} ...${loaded} />
+      ${loaded.data?.left_out > 0 && html`<${Empty}>${count(loaded.data.left_out)} more are not shown.<//>`}
+      ${data?.registry && html`<p class="quiet">etcd is ${data.registry.is_away ? "unreachable" : "up"}.</p>`}
+    <//>
+    ${data && html`<${AddServer} hasKey=${Boolean(data.key)} />`}`;
+}

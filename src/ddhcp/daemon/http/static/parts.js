@@ -1,0 +1,110 @@
+// The parts from which pages are built.
+
+import { count, plain } from "./format.js";
+import { href, route } from "./route.js";
+import { useMayChange } from "./session.js";
+import { html, shared, useLayoutEffect, useRef } from "./view.js";
+
+const NOTICE_MS = 8000;
+const WARNING_PERCENT = 80;
+const CRITICAL_PERCENT = 95;
+
+// The head of a page. `tabs`: [page, title] of the pages beside it. The children are its main actions.
+export function Head({ title, note, tabs, children }) {
+  const { page } = route.use();
+  return html`
+    <div class="head page-head">
+      <div><h1 tabindex="-1">${title}</h1>${note && html`<p class="quiet">${note}</p>`}</div>
+      <div class="tools">${children}</div>
+    </div>
+    ${tabs && html`
+      <nav class="tabs" aria-label="Pages of this section">
+        ${tabs.map(([each, text]) => html`<a href=${href(each)} aria-current=${each === page ? "page" : null}>${text}</a>`)}
+      </nav>`}`;
+}
+
+export const Panel = ({ title, tools, children, ...attributes }) => html`
+  <section class="panel" ...${attributes}>
+    ${title && html`<div class="head"><h2>${title}</h2><div class="tools">${tools}</div></div>`}
+    ${children}
+  </section>`;
+
+// A button that changes something, so only users who may do that see it. `run` may be asynchronous.
+export function Action({ run, children, ...attributes }) {
+  return useMayChange() && html`<${Button} run=${run} ...${attributes}>${children}<//>`;
+}
+
+export function Button({ run, children, ...attributes }) {
+  const onClick = () => Promise.resolve().then(run).catch((error) => showNotice(error.message, true));
+  return html`<button type="button" onClick=${onClick} ...${attributes}>${children}</button>`;
+}
+
+export const Pill = ({ level, children }) => html`<span class="pill" data-level=${level}>${children}</span>`;
+export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
+
+// Stands for data that has not arrived, and reports a failure to load it.
+export function Loading({ data, error }) {
+  if (error) return html`<p class="error" role="alert">${plain(error.message)}</p>`;
+  return !data && html`<${Empty}>Loading…<//>`;
+}
+
+// Text of the daemon, in which commands stand between backquotes.
+export const Prose = ({ text }) => plain(text).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
+
+// `rows`: [name, value]. Rows without a value are left out.
+export const Facts = ({ rows }) => html`
+  <dl class="facts">${rows.map(([name, value]) => value && html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+
+export const percentUsed = ({ free, size }) => (size ? (100 * (size - free)) / size : 0);
+export const isNearlyFull = (usage) => percentUsed(usage) >= WARNING_PERCENT;
+
+export function Usage({ of, name }) {
+  const percent = percentUsed(of);
+  const level = percent >= CRITICAL_PERCENT ? "failing" : isNearlyFull(of) ? "warning" : "ok";
+  const size = of.size >= 1e12 ? of.size.toExponential(0) : count(of.size);
+  return html`
+    <div class="usage">
+      <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${level}>
+        <div style=${{ width: `${Math.ceil(percent)}%` }} />
+      </div>
+      <p class="quiet small">${count(of.used)} of ${size} used</p>
+    </div>`;
+}
+
+// A modal dialog that is open for as long as it is rendered. Without `onClose`, the user cannot close it.
+export function Dialog({ title, onClose, children, ...attributes }) {
+  const dialog = useRef();
+  useLayoutEffect(() => {
+    const [node, opener] = [dialog.current, document.activeElement];
+    node.showModal();
+    return () => {
+      node.close();
+      (opener?.isConnected ? opener : document.querySelector("h1"))?.focus();
+    };
+  }, []);
+  const closed = ({ target }) => target.isConnected && (onClose ? onClose() : target.showModal());
+  return html`
+    <dialog ref=${dialog} aria-label=${title} onClose=${closed} ...${attributes}><h2>${title}</h2>${children}</dialog>`;
+}
+
+const notice = shared(null);
+let noticeTimer = 0;
+
+// A warning stays until it is dismissed.
+export function showNotice(text, isWarning) {
+  clearTimeout(noticeTimer);
+  notice.set({ text, level: isWarning ? "warning" : "ok" });
+  if (!isWarning) noticeTimer = setTimeout(() => notice.set(null), NOTICE_MS);
+}
+
+export function Notice() {
+  const shown = notice.use();
+  return html`
+    <div role="status">
+      ${shown && html`
+        <div id="notice" data-level=${shown.level}>
+          <p><${Prose} text=${shown.text} /></p>
+          <button type="button" class="plain" aria-label="Dismiss" onClick=${() => notice.set(null)}>✕</button>
+        </div>`}
+    </div>`;
+}

@@ -1,0 +1,73 @@
+// Problems, and buttons for the commands that the daemon recommends.
+
+import { openChange } from "./change.js";
+import { plain } from "./format.js";
+import { Action, Prose } from "./parts.js";
+import { href } from "./route.js";
+import { html } from "./view.js";
+
+const MAX_LINKS = 3;
+const COMMAND = /`ddhcpctl ([a-z-]+)(?: '([^`]*)'| ([^ `]+))?`/g; // an argument is quoted for the shell if need be
+const NETWORK = /(?<![\w.:])[0-9a-f.:]+\/\d+/g;
+
+const COMMANDS = {
+  "peer-down": (name) => ({
+    title: `Declare ${plain(name)} down`,
+    help: "This server takes over its free addresses. First make sure that it is off: if it still serves clients, "
+      + "two of them can get the same address.",
+    action: "Declare down",
+    done: `${plain(name)} is declared down.`,
+    path: `peers/${encodeURIComponent(name)}/down`,
+  }),
+  retire: (name) => ({
+    title: `Retire ${plain(name)}`,
+    help: "For a server that is off and will not return. Its addresses are taken over, and it no longer counts as missing.",
+    action: "Retire",
+    done: `${plain(name)} is retired.`,
+    path: `peers/${encodeURIComponent(name)}/retire`,
+  }),
+  "end-wait": () => ({
+    title: "End the wait",
+    help: "This server uses the withheld addresses now. If a lease that it does not know still runs, "
+      + "two clients can get the same address.",
+    action: "End the wait",
+    done: "The wait has ended.",
+    path: "end-wait",
+  }),
+};
+
+// The pages on which problems are mended, by a part of the problem's name.
+const PAGES = [
+  [/^config-|plans-differ/, href("changes"), "Open the changes"],
+  [/^reservations-/, href("devices", "", { show: "reserved" }), "Open the reservations"],
+  [/^interface-unserved|^relay-/, href("subnets"), "Open the subnets"],
+  [/dns-|no-router/, href("settings"), "Open the settings"],
+  [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
+];
+
+export function Command({ name, argument }) {
+  const { path, ...change } = COMMANDS[name](argument);
+  const run = () => openChange({ ...change, isImmediate: true, isDestructive: true, request: () => ({ method: "POST", path }) });
+  return html`<${Action} run=${run}>${change.title}<//>`;
+}
+
+// A button for each command in a text that the dashboard can run.
+export function Commands({ text }) {
+  const found = new Map([...text.matchAll(COMMAND)].map(([whole, name, quoted, word]) => [whole, { name, argument: quoted ?? word }]));
+  return [...found.values()].filter(({ name }) => Object.hasOwn(COMMANDS, name)).map((each) => html`<${Command} ...${each} />`);
+}
+
+// `networks`: the subnets that have a page.
+export function Problem({ problem: { name, level, text }, networks }) {
+  const named = [...new Set(text.match(NETWORK))].filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
+  const [, page, title] = PAGES.find(([names]) => names.test(name)) ?? [];
+  return html`
+    <li class="problem" data-level=${level}>
+      <p><strong>${level}: </strong><${Prose} text=${text} /></p>
+      <div class="tools">
+        <${Commands} text=${text} />
+        ${named.map((network) => html`<a class="button" href=${href("subnets", network)}>Open ${network}</a>`)}
+        ${page && html`<a class="button" href=${page}>${title}</a>`}
+      </div>
+    </li>`;
+}

@@ -1,0 +1,460 @@
+"""The chores of the how-to pages in Chromium, on a pair made by ``init`` and ``join``, judged by what clients get."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import random
+import re
+import socket
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect
+
+from ddhcp.core import dotted
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from ddhcp.testbed.dhcpclient import DhcpClient
+from ddhcp.testbed.waiting import wait_until
+from support.browser import DESKTOP, PHONE, change, chromium, confirm, device_row, fill, go, press, review, visit
+from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
+from support.machine import run
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+FIRST, SECOND, LAN = "192.168.1.2", "192.168.1.3", "192.168.1.0/24"
+RELAY = "172.16.8.1"
+URL = f"http://{FIRST}:8067/"
+NAMED_TOKEN, READ_TOKEN = "a-token-that-nobody-guesses", "a-token-only-for-reading"
+MARKUP = "<img src=x onerror=document.title=1>"
+MAX_KEY_PRESSES = 15
+_NUMBERS = itertools.count(1)
+
+
+class Client(DhcpClient):
+    """A new client that sends ``options``, and keeps the last reply."""
+
+    def __init__(self, hostname="", options=None):
+        number = next(_NUMBERS)
+        super().__init__(bytes((0xB8, 0x27, 0xEB, 0, 0, number)), random.Random(number), hostname=hostname.encode())
+        self.id, self._options = self.mac.hex(":").upper(), options or {}
+
+    def extra_options(self):
+        wanted = bytes((c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_NTP_SERVERS))
+        return super().extra_options() | {c.OPT_PARAMETER_LIST: wanted} | self._options
+
+    def receive(self, message, now, source):
+        self.reply = message
+        super().receive(message, now, source)
+
+    @property
+    def boot_file(self):
+        return self.reply.file.rstrip(b"\0").decode()
+
+
+@dataclass
+class Pair:
+    switch: Switch
+    attic: Host
+    cellar: Host
+    token: str
+    join_token: str
+
+    def lease(self, hostname="", options=None):
+        client = Client(hostname, options)
+        assert self.switch.lease([client])
+        return client
+
+    def reboot(self, client):
+        client.drop()
+        assert self.switch.lease([client])
+        return client
+
+    def shared(self):
+        """Return the shared configuration as the other server has it."""
+        return self.cellar.run("ddhcpctl config show").stdout
+
+
+@pytest.fixture(scope="module")
+def pair(isolated, tmp_path_factory):
+    with contextlib.closing(Switch(tmp_path_factory.mktemp("pair"))) as switch:
+        attic, cellar = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+        run("ip", "address", "add", f"{RELAY}/32", "dev", "switch0")
+        printed = attic.json("ddhcp init")
+        cellar.run(printed["join_command"])
+        attic.run(
+            f"cd /etc/ddhcp; echo bob {NAMED_TOKEN} >>lan.token; cp -p lan.token read.token;"
+            f"echo guest {READ_TOKEN} >read.token; ddhcpctl config show >/run/first.toml;"
+            """echo 'http.read-token-file = "/etc/ddhcp/read.token"' >>lan.toml; ddhcpctl drain;"""
+            "while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done; ddhcp init"
+        )
+        yield Pair(switch, attic, cellar, printed["dashboard"].partition("#token=")[2], printed["join_token"])
+
+
+@pytest.fixture(scope="module")
+def browser(pair):
+    with chromium() as browser:
+        yield browser
+
+
+@pytest.fixture
+def page(browser, pair):
+    with visit(browser, f"{URL}#token={NAMED_TOKEN}") as page:
+        expect(page.locator("#user")).to_have_text("bob")
+        yield page
+    pair.attic.run("ddhcpctl config apply --prune /run/first.toml")
+
+
+def addresses(client, code):
+    value = client.reply.options[code]
+    return [str(IPv4Address(value[at : at + 4])) for at in range(0, len(value), 4)]
+
+
+def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
+    press(page, "Check now")
+    expect(page.locator("#check-result")).to_contain_text("Checked 1 subnet on attic, cellar")
+    expect(page.locator("#verdict")).to_have_text("Redundant")
+    hook = "{ type filter hook ingress device eth0 priority 0; }"
+    pair.cellar.run(f"nft 'add table netdev t; add chain netdev t c {hook}; add rule netdev t c udp dport 67 drop'")
+    try:
+        press(page, "Check now")
+        expect(page.locator("#verdict")).to_have_text("Not redundant")
+        page.locator("#problems").get_by_role("link", name=f"Open {LAN}").first.click()
+        expect(page.locator("li", has_text="cellar")).to_contain_text("unreached")
+    finally:
+        pair.cellar.run("nft delete table netdev t")
+    page.go_back()
+    press(page, "Check now")
+    expect(page.locator("#verdict")).to_have_text("Redundant")
+
+
+def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
+    client = pair.lease("tv")
+    page.get_by_role("link", name="Devices").click()
+    page.get_by_role("link", name="tv", exact=True).click()
+    expect(change(page, "Label", {"label": "Télé du salon"})).to_contain_text("Confirmed by attic, cellar")
+    page.go_back()
+    page.get_by_label("Search devices").fill("salon tele")
+    expect(page.locator("#devices tbody tr")).to_have_count(1)
+    expect(page).to_have_url(re.compile("search=salon"))
+    page.get_by_role("link", name="Télé du salon").click()
+    expect(page.locator("#decisions")).to_contain_text(dotted(client.address))
+    expect(review(page, "Reserve")).to_contain_text(dotted(client.address))
+    confirm(page)
+    for wrong, why in (("192.168.1", "address: "), (FIRST, "belongs to a server")):
+        review(page, "Edit reservation", {"address": wrong})
+        expect(page.locator("#change .error")).to_contain_text(why)
+        press(page, "Cancel")
+    change(page, "Edit reservation", {"address": " 192.168.1.20 ", "boot-file": "rescue.efi"})
+    assert (dotted(pair.reboot(client).address), client.boot_file) == ("192.168.1.20", "rescue.efi")
+    assert "Télé du salon" in pair.shared()
+    change(page, "Delete reservation")
+    assert client.id.lower() not in pair.shared().lower()
+    page.go_back()
+    expect(page.get_by_label("Search devices")).to_have_value("salon tele")
+
+
+def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page):
+    go(page, "settings")
+    change(page, "Edit settings", {"store.history": "30d"})
+    client = pair.lease("camera")
+    address = dotted(client.address)
+    go(page, f"devices/{address}")
+    expect(page.locator("#history li").first).to_contain_text(client.id)
+    page.get_by_label("Only leases at this time").fill("2001-01-01T00:00")
+    expect(page.locator("#history")).to_contain_text("No lease found. Leases are kept for 30d")
+    go(page, "devices/camera")
+    expect(page.locator("#device")).to_contain_text("Raspberry")
+    expect(change(page, "Deny")).to_contain_text("Device denied")
+    press(page, f"Release {address}")
+    press(page, "Release")
+    expect(page.locator("#notice")).to_contain_text(f"{address} released")
+    client.drop()
+    assert not pair.switch.lease([client], 2)
+    go(page, "devices?show=denied")
+    device_row(page, "denied").get_by_role("link").click()
+    change(page, "Allow")
+    pair.reboot(client)
+
+
+def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
+    client, file = Client(), tmp_path / "devices.csv"
+    go(page, "devices")
+    file.write_text(f"mac;ip\n{client.id};192.168.1.9\nnonsense;192.168.1.8")
+    review(page, "Import reservations", {"file": file})
+    expect(page.locator("#change .error")).to_contain_text("devices.csv: row 3")
+    press(page, "Cancel")
+    file.write_text(f"Gerätename;MAC;IP;Büro\nprinter;{client.id};192.168.1.9;12", encoding="cp1252")
+    expect(review(page, "Import reservations", {"file": file})).to_contain_text("Columns left out: Büro")
+    confirm(page)
+    expect(device_row(page, "printer")).to_contain_text("reserved")
+    assert dotted(pair.reboot(client).address) == "192.168.1.9"
+    expect(device_row(page, "printer")).to_contain_text("leased")
+    for what, row in (("reservations", f"{client.id},192.168.1.9,printer"), ("leases", f"192.168.1.9,{client.id}")):
+        with page.expect_download() as download:
+            press(page, f"Export {what}")
+        assert row in download.value.path().read_text()
+
+
+def test_a_subnet_gets_a_range_and_any_option(pair, page):
+    earlier = pair.lease()
+    page.get_by_role("link", name=LAN).click()
+    review(page, "Edit subnet", {"options": {"ntp-server": "soon"}})
+    expect(page.get_by_label("Value of ntp-server in options")).to_have_attribute("aria-invalid", "true")
+    options = {"ntp-server": "", "ntp-servers": "192.168.1.5", "dns-servers": "9.9.9.9, 1.1.1.1"}
+    fill(page, {"ranges": "192.168.1.30 - 192.168.1.93", "lease-time": "2h", "options": options})
+    press(page, "Review")
+    expect(page.locator("#review")).to_contain_text(re.compile(r"[1-9]\d* running leases? will not be renewed"))
+    assert "9.9.9.9" not in pair.shared()
+    confirm(page)
+    expect(page.locator("main")).to_contain_text("192.168.1.30-192.168.1.93")
+    for client in (pair.lease(), pair.reboot(earlier)):
+        assert 30 <= client.address & 255 <= 93
+        assert (addresses(client, c.OPT_DNS), addresses(client, c.OPT_NTP_SERVERS)) == (
+            ["9.9.9.9", "1.1.1.1"],
+            ["192.168.1.5"],
+        )
+
+
+def relayed_offer(options=None):
+    """Relay a new client's DISCOVER to both servers. Returns the offered address, or None."""
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,)), **(options or {})}
+    message = Message(xid=7, chaddr=Client().chaddr, giaddr=int(IPv4Address(RELAY)), hops=1, options=options)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as agent:
+        agent.bind((RELAY, c.SERVER_PORT))
+        agent.settimeout(2)
+        for server in (FIRST, SECOND):
+            agent.sendto(message.encode(), (server, c.SERVER_PORT))
+        with contextlib.suppress(TimeoutError):
+            return dotted(Message.decode(agent.recv(2048)).yiaddr)
+    return None
+
+
+def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
+    go(page, "subnets")
+    review(page, "Add subnet", {"network": LAN})
+    expect(page.locator("#change .error")).to_contain_text("exists already")
+    press(page, "Cancel")
+    change(page, "Add subnet", {"network": "172.16.8.0/24", "name": "office", "relays": RELAY, "routers": RELAY})
+    assert wait_until(relayed_offer, TIMEOUT_S, "an offer").startswith("172.16.8.")
+    go(page, "devices")
+    change(page, "Add reservation", {"address": "172.16.8.220", "circuit-id": "text:Gi1/0/7"})
+    port = {c.OPT_RELAY_AGENT: b"\x01\x07Gi1/0/7"}
+    wait_until(lambda: relayed_offer(port) == "172.16.8.220", TIMEOUT_S, "the port's address")
+    go(page, "devices/172.16.8.220")
+    change(page, "Delete reservation")
+    go(page, "subnets?search=office")
+    page.get_by_role("link", name="172.16.8.0/24").click()
+    change(page, "Delete subnet")
+    expect(page.locator("#subnets tbody tr")).to_have_count(1)
+    assert relayed_offer() is None
+
+
+def test_network_boot_follows_the_order_of_the_classes(pair, page):
+    uefi = {c.OPT_VENDOR_CLASS: b"PXEClient:Arch:00009:UNDI"}
+    ipxe = uefi | {c.OPT_USER_CLASS: b"iPXE"}
+    go(page, "settings")
+    change(page, "Edit settings", {"dhcp.next-server": "192.168.1.5", "dhcp.boot-file": "undionly.kpxe"})
+    page.get_by_role("link", name="Classes").click()
+    architectures = "PXEClient:Arch:00007, PXEClient:Arch:00009"
+    change(page, "Add class", {"name": "uefi", "vendor-class": architectures, "boot-file": "ipxe.efi"})
+    change(page, "Add class", {"name": "ipxe", "user-class": "iPXE", "boot-file": "menu.ipxe"})
+    change(page, "Add class", {"name": "cameras", "sends": {"hostname": "cam-*"}, "options": {"routers": '""'}})
+    booted = [pair.lease(options=options) for options in ({}, uefi, ipxe)]
+    assert [each.boot_file for each in booted] == ["undionly.kpxe", "ipxe.efi", "menu.ipxe"]
+    assert (dotted(booted[0].reply.siaddr), addresses(booted[0], c.OPT_ROUTER)) == ("192.168.1.5", [ROUTER])
+    assert c.OPT_ROUTER not in pair.lease("cam-7").reply.options
+    change(page, "Move up ipxe")
+    assert pair.reboot(booted[2]).boot_file == "ipxe.efi"
+    change(page, "Delete uefi")
+    assert pair.reboot(booted[1]).boot_file == "undionly.kpxe"
+
+
+def test_a_form_keeps_the_change_of_somebody_else(pair, page):
+    go(page, f"subnets/{LAN}")
+    expect(review(page, "Edit subnet", {"name": "house"})).to_contain_text("1 changed")
+    answer = page.request.patch(
+        f"http://{SECOND}:8067/api/v1/subnets/{LAN}",
+        data={"dns_servers": ["9.9.9.9"]},
+        headers={"Authorization": f"Bearer {pair.token}"},
+    )
+    assert answer.ok
+    press(page, "Apply")
+    expect(page.locator("#review")).to_contain_text("Somebody else")
+    assert "house" not in pair.shared()
+    confirm(page)
+    assert "house" in pair.shared()
+    assert addresses(pair.lease(), c.OPT_DNS) == ["9.9.9.9"]
+
+
+def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page):
+    go(page, "text")
+    editor = page.get_by_label("Shared configuration")
+    text = editor.input_value() + '\n[[class]]\nname = "all"\nmac-prefix = "b8:27:eb"\nboot-file = "a.efi"\n'
+    editor.fill(text + 'next-server = "nowhere"\n')
+    press(page, "Review")
+    line = text.count("\n") + 1
+    expect(page.locator("#text-problems")).to_contain_text(f"Line {line}")
+    expect(page.locator(".gutter .wrong")).to_have_text(str(line))
+    editor.fill(text)
+    change(page, "Review")
+    assert pair.lease().boot_file == "a.efi"
+    expect(editor).to_have_value(re.compile("a.efi"))
+    editor.fill(text.replace("a.efi", "b.efi"))
+    pair.cellar.run("ddhcpctl config set ntp-servers=192.168.1.5")
+    press(page, "Review")
+    expect(page.locator("#change .error")).to_contain_text("has changed")
+    press(page, "Cancel")
+    press(page, "Discard edits")
+    expect(editor).to_have_value(re.compile("ntp-servers"))
+
+
+def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_path):
+    with visit(browser, f"{URL}#token={pair.token}") as unnamed:
+        go(unnamed, "settings")
+        change(unnamed, "Edit settings", {"options": {"dns-servers": "9.9.9.9"}, "person": "Zoë"})
+    go(page, "changes")
+    log = page.locator("#changes > li")
+    expect(log.first).to_contain_text("Zoë")
+    with page.expect_download() as download:
+        press(page, "Download backup")
+    download.value.save_as(backup := tmp_path / "backup.toml")
+    (fragment := tmp_path / "fragment.toml").write_text('options.ntp-servers = "192.168.1.5"')
+    change(page, "Upload", {"file": fragment, "mode": "merge"})
+    expect(log.first).to_contain_text("token bob on attic")
+    client = pair.lease()
+    assert (addresses(client, c.OPT_DNS), addresses(client, c.OPT_NTP_SERVERS)) == (["9.9.9.9"], ["192.168.1.5"])
+    change(page, "Upload", {"file": backup})
+    assert c.OPT_NTP_SERVERS not in pair.reboot(client).reply.options
+    expect(log.first).to_contain_text("1 removed")
+    change(page, "Undo")
+    assert c.OPT_NTP_SERVERS in pair.reboot(client).reply.options
+    expect(log.nth(3)).to_contain_text("Zoë")
+    log.nth(3).get_by_role("button", name="Restore").click()
+    confirm(page)
+    assert pair.shared().endswith(backup.read_text())
+
+
+def test_a_dead_partner_misses_a_change_and_is_declared_down_and_retired(browser, tmp_path):
+    with contextlib.ExitStack() as resources:
+        switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.2.1")))
+        roof, garage = switch.host("roof", "192.168.2.2"), switch.host("garage", "192.168.2.3")
+        printed = roof.json("ddhcp init")
+        garage.run(printed["join_command"])
+        page = resources.enter_context(visit(browser, printed["dashboard"]))
+        go(page, "servers")
+        partner = page.locator("#servers li", has_text="garage")
+        expect(partner).to_contain_text("failover partner")
+        garage.close()
+        go(page, "settings")
+        notice = change(page, "Edit settings", {"dhcp.lease-time": "2h", "person": "Ann"})
+        expect(notice).to_contain_text("Not confirmed by garage")
+        go(page, "")
+        expect(page.locator("#verdict")).to_have_text("Not redundant")
+        page.locator("#problems").get_by_role("button", name="Declare garage down").first.click()
+        press(page, "Declare down")
+        expect(notice).to_contain_text("garage is declared down")
+        assert switch.lease([Client()])
+        go(page, "servers")
+        press(page, "Retire garage")
+        press(page, "Retire")
+        expect(notice).to_contain_text("garage is retired")
+        expect(partner).to_have_count(0)
+        assert roof.json("ddhcpctl status")["redundancy"]["peers"] == []
+
+
+@pytest.fixture
+def pages(pair, page):
+    """The address of every page, and an element that shows that it has loaded. Each page has users' text."""
+    client = pair.lease(MARKUP)
+    pair.lease("w" * 250)
+    pair.attic.run(
+        f"ddhcpctl reserve {client.id} {dotted(client.address)}; ddhcpctl config merge /dev/stdin",
+        given=f'[[class]]\nname = "{MARKUP}"\nuser-class = "x"\n[[subnet]]\nnetwork = "{LAN}"\nname = "{MARKUP}"',
+    )
+    return {
+        "": "#subnets", "devices": "#devices", f"devices/{client.id}": ".entry", "subnets": "#subnets",
+        f"subnets/{LAN}": ".facts", "classes": ".facts", "settings": ".facts", "servers": "#join", "blocks": "#map",
+        "events": "#events", "changes": "#changes li", "text": "textarea",
+    }  # fmt: skip
+
+
+def show(page, path, loaded):
+    go(page, path)
+    expect(page.locator(loaded).first).to_be_visible()
+    expect(page.get_by_text("Loading…")).to_have_count(0)
+
+
+def test_every_page_is_accessible_fits_a_phone_and_keeps_text_as_text(page, pages):
+    def check(name):
+        for scheme, size in (("light", DESKTOP), ("dark", PHONE)):
+            page.emulate_media(color_scheme=scheme)
+            page.set_viewport_size(size)
+            expect(page.locator("html")).to_have_attribute("data-theme", scheme)
+            found = page.evaluate("axe.run({resultTypes: ['violations']}).then(results => results.violations)")
+            serious = [x for x in found if x["impact"] in ("serious", "critical")]
+            assert [(x["id"], x["nodes"][0]["html"]) for x in serious] == [], (name, scheme)
+            assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], name
+        assert page.locator("main img, dialog img").count() == 0
+
+    page.evaluate(Axe().axe_script)
+    for path, loaded in pages.items():
+        show(page, path, loaded)
+        check(path)
+    go(page, f"subnets/{LAN}")
+    expect(review(page, "Edit subnet", {"boot-file": MARKUP})).to_contain_text(MARKUP)
+    check("a form")
+    press(page, "Cancel")
+    go(page, "devices?search=onerror")
+    expect(page.locator("#devices .name").first).to_have_text(MARKUP)
+
+
+def test_a_read_token_sees_no_secret_and_no_control(pair, browser, pages):
+    harmless = re.compile(
+        r"Sign out|◐|Export .*|Download backup|Pause|[+−]|All|.* \d+|Name|Address|Hardware|Server|Last seen"
+    )
+    with visit(browser, URL) as page:
+        page.get_by_label("Token").fill("wrong")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("dialog")).to_contain_text("does not know that token")
+        page.get_by_label("Token").fill(READ_TOKEN)
+        page.keyboard.press("Enter")
+        expect(page.locator("#user")).to_have_text("guest (read-only)")
+        for path, loaded in pages.items():
+            show(page, path, loaded)
+            assert [x for x in page.get_by_role("button").all_inner_texts() if not harmless.fullmatch(x.strip())] == []
+            assert not any(secret in page.content() for secret in (pair.token, pair.join_token, NAMED_TOKEN))
+        expect(page.get_by_label("Shared configuration")).not_to_be_editable()
+        go(page, "servers")
+        expect(page.locator("#join pre")).to_have_text(f"sudo ddhcp join {FIRST}")
+        page.reload()
+        press(page, "Sign out")
+        expect(page.get_by_role("dialog", name="Sign in")).to_be_visible()
+
+
+def test_each_main_action_is_a_few_keys_away(page):
+    for steps in (
+        ["Check now"],
+        *(["Devices", action] for action in ("Add reservation", "Deny a device", "Search devices")),
+        ["Subnets", "Add subnet"],
+        ["Subnets", "Classes", "Add class"],
+        ["Subnets", "Global settings", "Edit settings"],
+        ["Changes", "Upload"],
+    ):
+        go(page, "")
+        expect(page.locator("h1")).to_have_text("Overview")
+        page.get_by_role("link", name="Overview").focus()  # as after the first Tab
+        presses = 1
+        for name in steps:
+            expect(page.get_by_label(name).or_(page.get_by_text(name, exact=True)).first).to_be_visible()
+            while page.evaluate("(x => x.ariaLabel ?? x.innerText)(document.activeElement)") != name:
+                page.keyboard.press("Tab")
+                presses += 1
+                assert presses < MAX_KEY_PRESSES, steps
+            if name != steps[-1]:
+                page.keyboard.press("Enter")
+                presses += 1
+                expect(page.locator("h1")).to_have_text(name)

@@ -1,0 +1,102 @@
+"""Chromium, and the steps that a user of the dashboard repeats."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shutil
+
+from playwright.sync_api import expect, sync_playwright
+
+FLAGS = (
+    "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
+    "--disable-background-networking", "--disable-component-update", "--no-proxy-server",
+)  # fmt: skip
+PATIENCE_MS = 40_000
+DESKTOP, PHONE = {"width": 1280, "height": 900}, {"width": 390, "height": 844}
+
+
+@contextlib.contextmanager
+def chromium():
+    """Start a browser in the caller's network namespace."""
+    expect.set_options(timeout=PATIENCE_MS)
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(FLAGS))
+        with contextlib.closing(browser):
+            yield browser
+
+
+@contextlib.contextmanager
+def visit(browser, url, viewport=DESKTOP):
+    """Open a page with an empty profile. An exception in it, or anything that its policy blocks, fails the test."""
+    with contextlib.closing(browser.new_context(viewport=viewport)) as context:
+        context.set_default_timeout(PATIENCE_MS)
+        page, errors = context.new_page(), []
+        page.on("pageerror", lambda error: errors.append(f"{error}\n{error.stack}"))
+        page.on("console", lambda line: errors.append(line.text) if "Content Security" in line.text else None)
+        page.goto(url)
+        try:
+            yield page
+        finally:
+            assert errors == []
+
+
+def go(page, path):
+    """Open the page with this address, such as "devices?show=denied"."""
+    page.goto(f"{page.url.partition('#')[0]}#/{path}")
+
+
+def press(page, name):
+    """Click a button in the open dialog, or else on the page."""
+    dialog = page.locator("dialog[open]")
+    (dialog if dialog.count() else page).get_by_role("button", name=name, exact=True).click()
+
+
+def fill(page, values):
+    """Fill in fields of the open form by name, unfolding their groups. A table of options is a dictionary."""
+    form = page.locator("#change")
+    for name, value in values.items():
+        field = form.locator(f'[name="{name} name"]' if isinstance(value, dict) else f'[name="{name}"]')
+        field.first.wait_for(state="attached")
+        if not field.first.is_visible():
+            field.first.locator("xpath=ancestor::details/summary").click()
+        if isinstance(value, dict):
+            for option, text in value.items():
+                if option not in field.evaluate_all("inputs => inputs.map(each => each.value)"):
+                    field.last.fill(option)
+                form.get_by_label(f"Value of {option} in {name}", exact=True).fill(text)
+        elif field.evaluate("field => field.tagName") == "SELECT":
+            field.select_option(value)
+        elif field.get_attribute("type") == "file":
+            field.set_input_files(value)
+        else:
+            field.fill(value)
+
+
+def review(page, opener, values=None):
+    """Open a form, fill it in, and ask for the difference. Returns the element that shows it."""
+    press(page, opener)
+    expect(page.locator("#change")).to_be_visible()
+    if values:
+        fill(page, values)
+        press(page, "Review")
+    return page.locator("#review")
+
+
+def confirm(page):
+    """Apply the change whose difference is shown. Returns the notice about it."""
+    expect(page.locator("#review, #change .error").filter(has_text=re.compile(r"\w"))).to_be_visible()
+    assert page.locator("#change .error").inner_text() == ""
+    page.locator("#change [type=submit]").click()
+    expect(page.locator("#change")).to_have_count(0)
+    return page.locator("#notice")
+
+
+def change(page, opener, values=None):
+    """Make a change from its button to its notice."""
+    review(page, opener, values)
+    return confirm(page)
+
+
+def device_row(page, text):
+    return page.locator("#devices tbody tr", has_text=text)
