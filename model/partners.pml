@@ -1,0 +1,226 @@
+/* The rules for two failover partners (docs/protocol.md, rules 10 to 13), for one address and two clients.
+ *
+ * Property: the address is never leased to two clients at once, unless a run is excused (see below).
+ *
+ * Servers stop cleanly, crash, start and are declared down any number of times. They synchronise only when the server
+ * link happens to work. Apart from that they may hear each other's beacons. Clients reach every running server.
+ */
+
+#ifndef TIMER
+#define TIMER 1 /* failover.peer-down-after: 1 "auto", 0 "never" */
+#endif
+
+/* Each rule can be left out with -DWITHOUT=NAME. */
+#define OLD_LEASES_WAIT 1       /* beside a stopped partner, a lease from before the stop ends only by agreement */
+#define STOP_ENDS_BELIEF 2      /* a server that has handed over believes no client, nor does its partner */
+#define HEARING_ENDS_BELIEF 3   /* nor does a server that hears its partner */
+#define HEARING_ENDS_PRIVACY 4  /* the first beacon after a silence shows that the partner may have believed a client */
+#define START_ENDS_PRIVACY 5    /* so may a partner while this server was off */
+#define REUSE_NEEDS_TIMER 6     /* with "never", a server ends its own leases alone only beside a stopped partner */
+#define ABSENT_WAITS_LEASE 7    /* a server that was off waits a lease time for a takeover */
+#define FULL_AFTER_LEAD 8       /* unreplicated leases are short for a lead time after a declaration */
+#define BEACON_DEMOTES 9        /* a server allocates nothing while it hears that its partner serves without it */
+#define DEMOTED_RENEWS_OWN 10   /* such a server renews only the leases that it granted last; the others may be stale */
+#define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
+#if defined(WITHOUT) && !WITHOUT
+#error WITHOUT names no rule
+#endif
+#ifndef WITHOUT
+#define WITHOUT 0
+#endif
+#define RULE(name) (WITHOUT != name)
+#define NEEDS(name, condition) (WITHOUT == name || (condition))
+
+#define LEAD 1 /* ticks */
+#define LEASE 2
+
+typedef Server {
+    bit runs;
+    byte generation;
+    bit allocator;
+    byte client; /* 0 while the address is free */
+    byte remaining;
+    bit is_pending; /* the partner has not stored the binding */
+    bit is_private; /* the partner cannot have the binding */
+    bit is_late; /* the binding began after the partner was declared down */
+    bit has_bound; /* any address, since the last synchronisation */
+    bit is_unconfirmed;
+    bit has_handed_over;
+    bit partner_stopped;
+    bit partner_down;
+    byte takeover_in; /* ticks until a partner that is down can have no unknown lease */
+    byte ending_in; /* ticks until its renewals are over */
+}
+
+Server server[2];
+bit is_linked = 1; /* the client link carries beacons */
+
+/* The ground truth, since the last synchronisation. A run is excused once a server has been down for longer than
+ * its partner's wait, and has run unheard. So is a run in which a client changed sides in a partition, if a server
+ * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts. */
+byte holder, holder_remaining;
+bit granter, was_wrong[2], is_overdue[2], changed_sides, is_excused;
+
+byte k, top;
+#define STEP d_step { !is_excused &&
+#define END ; exchange_beacons(); k = 0; top = 0 }
+
+#define larger(a, b) (a > b -> a : b)
+#define less(a) (a - (a > 0))
+#define own server[i]
+#define other server[1 - i]
+#define both_run (server[0].runs && server[1].runs)
+#define both_allocate (server[0].allocator == 0 && server[1].allocator == 1)
+#define hears (both_run && is_linked)
+#define rank(n) (server[n].partner_down -> 2 + server[n].has_bound : server[n].partner_stopped)
+#define is_outranked(n) (rank(1 - n) > rank(n) || rank(1 - n) == rank(n) && (rank(n) == 3 || rank(n) == 2 && n == 0))
+#define is_demoted (RULE(BEACON_DEMOTES) && hears && is_outranked(i))
+#define is_unlimited (own.partner_stopped || own.partner_down && NEEDS(FULL_AFTER_LEAD, !own.takeover_in))
+#define is_own_grant (holder == own.client && granter == i)
+#define believes (NEEDS(HEARING_ENDS_BELIEF, !hears) \
+    && (own.partner_down || NEEDS(STOP_ENDS_BELIEF, !own.has_handed_over && !own.partner_stopped)))
+#define ends_alone (own.partner_down && (own.is_late || !own.ending_in) \
+    || own.is_private && own.allocator == i && (own.partner_stopped || NEEDS(REUSE_NEEDS_TIMER, TIMER)) \
+    || own.partner_stopped && !RULE(OLD_LEASES_WAIT))
+
+inline exchange_beacons() {
+    for (k : 0 .. 1) {
+        was_wrong[k] = was_wrong[k] || server[k].partner_down && server[1 - k].runs && !hears;
+        is_overdue[k] = is_overdue[k] ||
+            server[k].runs && server[k].partner_down && (!server[k].takeover_in || both_allocate);
+        is_excused = is_excused || was_wrong[k] && is_overdue[k];
+        if
+        :: hears && server[k].partner_down && RULE(BEACON_PROTECTS) ->
+            server[k].takeover_in = LEASE;
+            server[k].ending_in = LEASE
+        :: else
+        fi
+    }
+}
+
+inline first_beacons() {
+    if
+    :: hears && RULE(HEARING_ENDS_PRIVACY) -> server[0].is_private = 0; server[1].is_private = 0
+    :: else
+    fi
+}
+
+inline grant() {
+    assert(holder_remaining == 0 || holder == own.client);
+    top = (own.is_pending && !is_unlimited -> LEAD : LEASE);
+    printf("%d grants %d ticks to client %d\n", i, top, own.client);
+    holder = own.client;
+    granter = i;
+    holder_remaining = larger(top, holder_remaining);
+    own.remaining = larger(top, own.remaining)
+}
+
+inline set_record(new_client) {
+    own.generation = larger(own.generation, (own.generation < 3 -> own.generation + 1 : 3));
+    own.client = new_client;
+    own.remaining = 0;
+    own.is_pending = new_client > 0;
+    own.is_private = new_client > 0;
+    own.is_late = new_client > 0 && own.partner_down;
+    own.has_bound = own.has_bound || new_client > 0
+}
+
+/* A running lease outranks a record without one; otherwise the higher generation wins. */
+#define weight(n) (8 * (server[n].remaining > 0) + server[n].generation)
+inline synchronise() {
+    top = (weight(1) > weight(0) || weight(1) == weight(0) && server[1].client > server[0].client);
+    server[top].remaining = larger(server[0].remaining, server[1].remaining);
+    for (k : 0 .. 1) {
+        server[k].allocator = server[top].allocator;
+        server[k].client = server[top].client;
+        server[k].remaining = server[top].remaining;
+        server[k].generation = 0;
+        server[k].is_pending = 0; server[k].is_private = 0; server[k].is_late = 0; server[k].has_bound = 0;
+        server[k].is_unconfirmed = 0; server[k].has_handed_over = 0;
+        server[k].partner_stopped = 0; server[k].partner_down = 0;
+        server[k].takeover_in = 0; server[k].ending_in = 0;
+        was_wrong[k] = 0; is_overdue[k] = 0
+    }
+    changed_sides = 0
+}
+
+proctype steps(bit i) {
+end:
+    do
+    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted ->
+        set_record(1); grant() END
+    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted ->
+        set_record(2); grant() END
+    :: STEP own.runs && own.client && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
+        grant() END
+    :: STEP own.runs && !own.client && own.allocator != i && holder && believes ->
+        printf("%d believes a rebinding client\n", i);
+        changed_sides = changed_sides || both_run && !is_linked;
+        set_record(holder); grant() END
+    :: STEP own.runs && own.client && !own.remaining && ends_alone ->
+        printf("%d ends the binding alone\n", i);
+        is_excused = changed_sides && (own.partner_down || other.partner_down ||
+            TIMER && !hears && !own.has_handed_over && !other.has_handed_over);
+        set_record(0) END
+    :: STEP own.runs && !own.client && own.allocator != i && own.partner_down && !own.takeover_in ->
+        printf("%d takes over\n", i);
+        own.allocator = i;
+        own.generation = 4 END
+    :: STEP own.runs && !own.partner_down && !hears ->
+        printf("%d declares its partner down\n", i);
+        own.partner_down = 1;
+        own.partner_stopped = 0;
+        own.takeover_in = (own.is_unconfirmed && RULE(ABSENT_WAITS_LEASE) -> LEASE : LEAD);
+        own.ending_in = LEASE END
+    :: STEP both_run ->
+        printf("%d stops cleanly\n", i);
+        synchronise();
+        own.runs = 0; own.has_handed_over = 1; own.is_unconfirmed = 1;
+        other.partner_stopped = 1 END
+    :: STEP both_run ->
+        printf("%d passes the address on, if it is free\n", i);
+        synchronise();
+        if :: !own.client -> own.allocator = 1 - i; other.allocator = 1 - i :: else fi END
+    :: STEP own.runs ->
+        printf("%d crashes\n", i);
+        own.runs = 0 END
+    :: STEP !own.runs ->
+        printf("%d starts\n", i);
+        own.runs = 1;
+        own.is_private = own.is_private && !RULE(START_ENDS_PRIVACY);
+        own.is_late = 0;
+        own.has_bound = 1;
+        own.remaining = (own.client -> LEASE : 0); /* the worst that renewal slack or a clock that is behind can do */
+        first_beacons() END
+    od
+}
+
+init {
+    atomic {
+        server[0].runs = 1;
+        server[1].runs = 1;
+        run steps(0);
+        run steps(1)
+    }
+end:
+    do
+    :: STEP both_run ->
+        printf("both synchronise, and end a binding that is over\n");
+        synchronise();
+        if :: !server[0].remaining -> server[0].client = 0; server[1].client = 0 :: else fi END
+    :: STEP true ->
+        printf("the client link fails or returns\n");
+        is_linked = !is_linked;
+        first_beacons() END
+    :: STEP true ->
+        printf("tick\n");
+        for (k : 0 .. 1) {
+            server[k].remaining = less(server[k].remaining);
+            server[k].takeover_in = less(server[k].takeover_in);
+            server[k].ending_in = less(server[k].ending_in);
+            server[k].is_unconfirmed = server[k].is_unconfirmed || !server[k].runs /* off for a lead time */
+        }
+        holder_remaining = less(holder_remaining);
+        holder = (holder_remaining -> holder : 0) END
+    od
+}

@@ -1,0 +1,27 @@
+"""Verify the rules for clean stops, returns and beacons with SPIN in both modes, and show that each is necessary."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from test_failover_model import MODEL, check
+
+pytestmark = pytest.mark.slow
+
+_DEFINITIONS = (MODEL / "partners.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
+RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+
+
+@pytest.mark.parametrize("timer", [0, 1], ids=["never", "auto"])
+def test_partners_keep_their_promise_about_duplicates(timer: int) -> None:
+    result = check(f"partners TIMER={timer}", "-O0")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_omitting_a_rule_for_partners_gives_a_duplicate(rule: str) -> None:
+    result = check(f"partners TIMER={int(rule != 'REUSE_NEEDS_TIMER')} WITHOUT={rule}", "-O0")
+    assert result.returncode == 1, result.stdout + result.stderr
+    assert "to client 1" in result.stdout
+    assert "to client 2" in result.stdout
