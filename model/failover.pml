@@ -34,9 +34,6 @@
 #ifndef BELIEFS
 #define BELIEFS 0
 #endif
-#ifndef RESIGNS
-#define RESIGNS 0
-#endif
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define ONE_ALLOCATOR 1           /* only its allocator binds or transfers a free address */
@@ -59,17 +56,12 @@
 #define CLEAR_NEEDS_DISK 22       /* a comparison clears a loss only if that member still has all its own grants */
 #define BELIEVER_IS_SENIOR 23     /* only the member that would take an address over believes a client without a record */
 #define BELIEF_SPARES_REJOINED 24 /* not for an allocator that has just rejoined: it believes its clients itself */
-#define RESIGN_FLUSHES 25         /* a member resigns only when all others have its records */
-#define RESIGNED_DOES_NOT_EXTEND 26 /* until it has compared, it extends no lease that the others may end */
-#define RESIGNED_KEEPS_FREE 27    /* the others leave it its free addresses */
-#define RESIGNED_OUTWAITS 28      /* it waits a lease time for a takeover, as the others had no lead time */
 /* Assumptions, which can be left out in the same way. */
 #define MEMBERS_ARE_KNOWN 18      /* the other running members know each other when one is lost */
 #define RETURNS_CONNECTED 19      /* a server that was declared down reaches all members before it serves,
                                      and before one of them loses its disk */
 #define DECLARED_IS_STOPPED 20    /* only a stopped server is declared down */
-#define CLIENT_HAS_LEASE 29       /* a client rebinds only while its lease runs */
-#define RESIGNED_RETURNS_FIRST 21 /* no disk is lost while a member has resigned: it may be the only one with a lease */
+#define CLIENT_HAS_LEASE 21       /* a client rebinds only while its lease runs */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
 #endif
@@ -105,9 +97,6 @@ typedef Server {
     byte intact; /* members that were active when declared down, and rejoin with their records */
     byte covered; /* members that are down, and whose replicated leases this server is known to have */
     byte cleared; /* lost members, all of whose grants this server knows */
-    byte resigned; /* members that are down because they resigned */
-    bit has_resigned;
-    bit is_own_grant; /* it bound the address after it had resigned */
     bit is_pending;
     bit has_agreed;
     bit is_returning; /* it was declared down, and has not yet reached all members */
@@ -147,25 +136,21 @@ byte k, top, is_changed, is_current, has_own_grants;
 #define has_compared(i) (!(others(i) & ~server[i].compared_with))
 #define waited_for(i, j, t) (age[entry(i, j).lost] >= t || server[i].cleared >> j & 1)
 #define waited(i, t) (waited_for(i, 0, t) && waited_for(i, 1, t) && waited_for(i, 2, t))
-#define waited_for_unknown_grants(i) (waited(i, LEAD) && NEEDS(TWO_LOSSES, losses(i) < 2 || waited(i, LEASE)) \
-    && NEEDS(RESIGNED_OUTWAITS, !server[i].has_resigned || waited(i, LEASE)))
+#define waited_for_unknown_grants(i) (waited(i, LEAD) && NEEDS(TWO_LOSSES, losses(i) < 2 || waited(i, LEASE)))
 #define precedes(i, j) (!is_live(i, j) || entry(i, i).rank * 3 + i <= entry(i, j).rank * 3 + j)
 #define same_incarnation(i, j) (entry(i, j).rank == entry(j, j).rank && entry(i, j).lost == entry(j, j).lost)
 #define may_renew(i) (is_member(i) && server[i].client && !server[i].is_returning \
-    && NEEDS(AGREEMENT_BINDS, !server[i].has_agreed) \
-    && NEEDS(RESIGNED_DOES_NOT_EXTEND, !server[i].has_resigned || server[i].is_own_grant || !others(i) && is_holder(i)))
-#define is_holder(i) (holder == server[i].client)
+    && NEEDS(AGREEMENT_BINDS, !server[i].has_agreed))
 #define is_heir(i, j) (server[i].allocator == j || precedes(i, j))
 #define has_rejoined(i, j) (is_live(i, j) && !waited_for(i, j, LEAD))
 #define may_believe(i) (is_active(i) && !server[i].client && !server[i].is_returning \
-    && (!server[i].has_resigned || !others(i)) && (server[i].allocator == i \
+    && (server[i].allocator == i \
         || NEEDS(BELIEVER_IS_SENIOR, is_heir(i, 0) && is_heir(i, 1) && is_heir(i, 2)) \
         && NEEDS(BELIEF_SPARES_REJOINED, !has_rejoined(i, server[i].allocator))))
 #define has_recovered(i) (is_active(i) && NEEDS(REJOIN_WAITS, waited_for(i, i, LEAD)))
 #define may_allocate(i) (has_recovered(i) && !server[i].client && NEEDS(ONE_ALLOCATOR, server[i].allocator == i))
 #define is_bound_since(i, j) (entry(i, j).lost <= failures_at_binding)
-#define wants_takeover(i) (!server[i].client && entry(i, server[i].allocator).state == DOWN \
-    && NEEDS(RESIGNED_KEEPS_FREE, !(server[i].resigned >> server[i].allocator & 1)))
+#define wants_takeover(i) (!server[i].client && entry(i, server[i].allocator).state == DOWN)
 #define may_end(i) NEEDS(END_WAITS_LEASE, waited(i, LEASE) \
     || is_bound_since(i, 0) && is_bound_since(i, 1) && is_bound_since(i, 2))
 #define may_take_over(i) NEEDS(TAKEOVER_WAITS, waited_for_unknown_grants(i))
@@ -176,7 +161,6 @@ inline set_record(n, new_generation, new_allocator, new_client) {
     server[n].client = new_client;
     server[n].remaining = 0;
     server[n].is_pending = 0;
-    server[n].is_own_grant = 0;
     server[n].has_agreed = 0;
     server[n].agreed_by = 0
 }
@@ -188,8 +172,6 @@ inline erase(e) {
     server[e].intact = 0;
     server[e].covered = 0;
     server[e].cleared = 0;
-    server[e].resigned = 0;
-    server[e].has_resigned = 0;
     server[e].compared_with = 0
 }
 
@@ -232,7 +214,6 @@ inline merge_set(to, from) {
         :: version(from, k) > version(to, k) ->
             is_changed = is_changed || entry(from, k).state != ACTIVE || version(from, k) != version(to, k) + 1;
             server[to].covered = server[to].covered & ~(1 << k);
-            server[to].resigned = server[to].resigned & ~(1 << k);
             entry(to, k).rank = entry(from, k).rank;
             entry(to, k).state = entry(from, k).state
         :: else
@@ -285,21 +266,6 @@ inline fail(f) {
     server[f].compared_with = 0
 }
 
-#define same_record(i, j) (server[i].generation == server[j].generation && server[i].remaining <= server[j].remaining)
-#define accepts(i, j) (!is_live(i, j) || is_active(j) && is_live(j, i) && NEEDS(RESIGN_FLUSHES, same_record(i, j)))
-
-inline resign_at(r, other) {
-    if
-    :: is_live(r, other) ->
-        entry(other, r).state = DOWN;
-        entry(other, r).lost = failure_of[r];
-        server[other].cleared = server[other].cleared | 1 << r;
-        server[other].resigned = server[other].resigned | 1 << r;
-        set_changed(other)
-    :: else
-    fi
-}
-
 /* The local transitions of server i. */
 proctype local_steps(byte i) {
 end:
@@ -309,7 +275,6 @@ end:
         failures_at_binding = (clients == 1 -> failures : failures_at_binding);
         set_record(i, server[i].generation + 2, i, clients);
         server[i].is_pending = 1;
-        server[i].is_own_grant = server[i].has_resigned;
         printf("%d binds\n", i);
         grant(i) END
     :: STEP BELIEFS && may_believe(i) && clients && NEEDS(CLIENT_HAS_LEASE, holder) ->
@@ -346,13 +311,6 @@ end:
         printf("%d becomes active\n", i);
         entry(i, i).state = ACTIVE;
         server[i].compared_with = (wants_takeover(i) || has_uncovered(i) -> server[i].compared_with : 0) END
-    /* The server keeps running afterwards: it may return at any time, in any partition. */
-    :: STEP RESIGNS && !failures && is_active(i) && accepts(i, (i + 1) % 3) && accepts(i, (i + 2) % 3) ->
-        printf("%d resigns\n", i);
-        fail(i);
-        server[i].has_resigned = 1;
-        resign_at(i, (i + 1) % 3);
-        resign_at(i, (i + 2) % 3) END
     :: STEP is_member(i) && failures < FAILURES ->
         printf("%d stops\n", i);
         fail(i);
@@ -360,7 +318,6 @@ end:
         if :: !RETURNS -> erase(i) :: else fi END
     :: STEP is_member(i) && failures < FAILURES &&
             !(server[0].is_returning || server[1].is_returning || server[2].is_returning) &&
-            NEEDS(RESIGNED_RETURNS_FIRST, !(server[0].has_resigned || server[1].has_resigned || server[2].has_resigned)) &&
             NEEDS(MEMBERS_ARE_KNOWN, knows((i + 1) % 3, (i + 2) % 3) && knows((i + 2) % 3, (i + 1) % 3)) ->
         printf("%d loses its disk\n", i);
         fail(i);
@@ -419,7 +376,6 @@ end:
         :: CLEARS && !is_changed && is_live(i, j) -> clear(i, j)
         :: else
         fi;
-        server[i].has_resigned = server[i].has_resigned && !has_compared(i);
         server[i].is_returning = server[i].is_returning && !has_compared(i) END
     :: STEP ENDINGS && can_send && in_step && !server[i].is_returning &&
             server[i].client == 1 && !server[i].remaining && may_end(i) ->
@@ -440,14 +396,13 @@ end:
     :: STEP is_member(i) && entry(i, j).state == ABSENT ->
         printf("%d adds %d\n", i, j);
         enrol(i, j) END
-    :: STEP is_member(i) && (is_live(i, j) || server[i].resigned >> j & 1) &&
+    :: STEP is_member(i) && is_live(i, j) &&
             NEEDS(DECLARED_IS_STOPPED, is_stopped[j]) &&
             NEEDS(MEMBERS_ARE_KNOWN, knows(i, 3 - i - j)) ->
         printf("%d declares %d down\n", i, j);
         entry(i, j).state = DOWN;
         entry(i, j).lost = failure_of[j];
         server[i].cleared = server[i].cleared & ~(1 << j);
-        server[i].resigned = server[i].resigned & ~(1 << j);
         set_changed(i) END
     :: STEP RETURNS && is_member(i) && is_stopped[j] && entry(i, j).state == DOWN &&
             entry(i, j).rank == entry(j, j).rank ->

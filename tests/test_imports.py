@@ -40,7 +40,7 @@ SUBPACKAGE_LAYERS = {
         "testbed"
     ),
     "ddhcp.core": (
-        "ipv6 definitions identity compat state membership ownership replication authority bindings failover roaming "
+        "ipv6 definitions identity compat state authority membership ownership replication bindings failover roaming "
         "clients inspection dispatch"
     ),
 }

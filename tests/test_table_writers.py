@@ -24,8 +24,13 @@ METHODS = [
 ]
 # The usual variable name of a table's rows, and the one layer that may assign to their fields.
 ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}
+# A partner's state machine, whose fields only ``authority/`` writes.
+PARTNER_FIELDS = (
+    "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank"
+)
 # Fields that exist only for ddhcpd and older releases.
 COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}
+FIELDS = COMPAT_FIELDS | {("peer", name): "authority" for name in PARTNER_FIELDS.split()}
 WRITERS = {(table, method): writer for table, methods, writer in METHODS for method in methods.split()}
 
 
@@ -36,7 +41,7 @@ def forbidden_writes(module: str, source: str) -> list[str]:
         if isinstance(node, ast.Attribute):
             target = getattr(node.value, "attr", getattr(node.value, "id", "")).lstrip("_")
             key = target, node.attr
-            writer = COMPAT_FIELDS.get(key, ROWS.get(target)) if isinstance(node.ctx, ast.Store) else WRITERS.get(key)
+            writer = FIELDS.get(key, ROWS.get(target)) if isinstance(node.ctx, ast.Store) else WRITERS.get(key)
             if writer is not None and module.partition("/")[0] not in ("state", writer):
                 found.append(f"{module}:{node.lineno}: {ast.unparse(node)}")
     return found
@@ -45,6 +50,12 @@ def forbidden_writes(module: str, source: str) -> list[str]:
 def test_only_its_writer_changes_a_table() -> None:
     sources = {path.relative_to(CORE).as_posix(): path.read_text() for path in CORE.rglob("*.py")}
     assert [write for module, source in sources.items() for write in forbidden_writes(module, source)] == []
+
+
+@pytest.mark.parametrize("field", ["has_handed_over", "beacon_rank", "beacons_since", "has_timer"])
+def test_only_authority_reads_what_is_behind_the_states(field: str) -> None:
+    readers = {path.parent.name for path in CORE.rglob("*.py") if f".{field}" in path.read_text()}
+    assert readers - {"inspection"} == {"authority"}
 
 
 def test_the_rules_name_existing_methods() -> None:

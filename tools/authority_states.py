@@ -1,14 +1,13 @@
-"""Render the tables of ``ddhcp.core.authority.states`` for the manual."""
+"""Render the tables of ``ddhcp.core.authority`` for the manual."""
 
 from __future__ import annotations
 
-from ddhcp.core.authority import states
+from ddhcp.core.authority import partners, standing, states
 
-_BELIEVED = {
-    states.A_WISH: "keeps any address that it asks for",
-    states.A_MEMORY: "keeps it when it reboots or renews",
-    states.A_LEASE: "keeps it when it renews or rebinds",
-    states.NOTHING: "is left to the partner",
+_NEW_CLIENTS = {
+    partners.TOGETHER: "this server's free addresses",
+    partners.AFTER_STOP: "all free addresses but the few that the partner kept",
+    partners.AFTER_DECLARATION: "all free addresses, after a wait",
 }
 
 
@@ -18,11 +17,18 @@ def block_table() -> str:
     return "\n".join(["| state | service | when | ended by |", "| --- | --- | --- | --- |", *rows]) + "\n"
 
 
+def standing_table() -> str:
+    """Return the standings of a node."""
+    rows = [f"| `{x.name}` | {x.meaning} | {'yes' if x.allocates else 'no'} | {x.ends} |" for x in standing.STANDINGS]
+    return "\n".join(["| standing | when | allocates | ended by |", "| --- | --- | --- | --- |", *rows]) + "\n"
+
+
 def peer_table() -> str:
     """Return the states of a partner."""
-    head = "| state | when | new clients get | expired addresses are reused | a client that only the partner may know |"
+    head = "| state | when | new clients get | their addresses are reused on expiry | a client of the partner |"
     rows = [
-        f"| `{x.name}` | {x.meaning} | {x.new_clients} | {x.expired} | {_BELIEVED[x.believed]} |"
-        for x in states.PEER_STATES
+        f"| `{x.name}` | {x.meaning} | {_NEW_CLIENTS[x.rank]} | {x.reuse.value} | "
+        f"{'keeps its address, also if it is unknown here' if x.believes else 'keeps its stored lease'} |"
+        for x in partners.PARTNER_STATES
     ]
     return "\n".join([head, "| --- | --- | --- | --- | --- |", *rows]) + "\n"

@@ -66,7 +66,9 @@ def documents() -> dict[Path, str]:
     protocol = ROOT / "docs" / "protocol.md"
     two_servers = ROOT / "docs" / "how-to" / "two-servers.md"
     return {
-        protocol: replace_generated(protocol, authority_states.block_table(), block_states.table()),
+        protocol: replace_generated(
+            protocol, authority_states.standing_table(), authority_states.block_table(), block_states.table()
+        ),
         two_servers: replace_generated(two_servers, authority_states.peer_table()),
         ROOT / "docs" / "block-states.svg": block_states.drawing(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),

@@ -12,6 +12,7 @@ from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
+from ddhcp.core.state.failover_times import grace_period_s
 from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.settings import failover
@@ -198,21 +199,21 @@ def lose_the_disk(lan: VirtualLan) -> None:
     lan.run_for(15)
 
 
-PEER_DOWN, END_WAIT = f"ddhcpctl peer-down {PEER}", "ddhcpctl end-wait"
+PEER_DOWN = f"ddhcpctl peer-down {PEER}"
 
 
 @pytest.mark.parametrize(
     ("outage", "mode", "phase", "meaning", "ends_s", "command"),
     [
         (lambda lan: None, None, "normal", "replicated", None, None),
-        (stop, None, "stopped", "serves all clients", None, None),
+        (stop, None, "stopped", "serves all clients", grace_period_s(LEASE_S), None),
         (stop, NEVER, "stopped", "serves all clients", None, PEER_DOWN),
         (kill, None, "interrupted", "only this node's free addresses", 2 * LEASE_S, PEER_DOWN),
         (kill, NEVER, "interrupted", "only this node's free addresses", None, PEER_DOWN),
         (cut_the_cable, NEVER, "interrupted", "only this node's free addresses", None, None),
-        (declare_down, None, "partner-down", "takes over", 600, END_WAIT),
-        (return_alone, None, "unconfirmed", "keep the address they name", 95, END_WAIT),
-        (lose_the_disk, None, "recovering", "lost lease records", 590, END_WAIT),
+        (declare_down, None, "partner-down", "takes over", 600, None),
+        (return_alone, None, "unconfirmed", "stored leases are renewed", 95, None),
+        (lose_the_disk, None, "recovering", "lost lease records", 590, None),
     ],
 )
 def test_each_state_is_shown_with_its_meaning_its_end_and_its_command(
@@ -227,7 +228,7 @@ def test_each_state_is_shown_with_its_meaning_its_end_and_its_command(
     assert (peer["phase"], peer["command"]) == (phase, command)
     assert meaning in peer["meaning"]
     assert peer["ends_s"] == (ends_s and pytest.approx(ends_s, abs=15))
-    assert status["wait_s"] == (peer["ends_s"] if command == END_WAIT else 0)
+    assert status["wait_s"] == (peer["ends_s"] if phase in {"partner-down", "unconfirmed", "recovering"} else 0)
     assert re.findall(r'^ddhcp_peer_phase{.*phase="([a-z-]+)"} 1', metrics, re.MULTILINE) == [phase]
     assert f"ddhcp_wait_seconds {status['wait_s']}.0" in metrics
     assert (f"{phase}: {peer['meaning']}" in shown) == (phase != "normal")

@@ -145,8 +145,8 @@ REGRESSIONS = {
     "an address is offered and refused by a node that missed its claim": ("rush", 80201, {}),
     "a block stays closed when its claim is refreshed after a stopped clock": ("paused", 80203, {}),
     "a crash makes the partners believe that their disks were rolled back": ("recovery", 0, {}),
-    "a resignation leaves blocks open": ("recovery", 1, {}),
-    "a server that resigned in strict mode returns into a partition": ("cascade", 90018, {}),
+    "a clean stop leaves blocks open": ("recovery", 1, {}),
+    "a server that was stopped returns into a partition": ("cascade", 90018, {}),
     "a block that lost its replicas while it was empty gets none": ("paused", 102023, {}),
     "a replica renews under a claim that it knows only from a third party": ("sites", 103019, {}),
 }

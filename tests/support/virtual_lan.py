@@ -51,7 +51,7 @@ class VirtualLan(VirtualSwarm):
         self.run_for(self.nodes[0].config.heartbeat_s + 10)
 
     def stop(self, number):
-        """Stop a server in order."""
+        """Stop a server cleanly."""
         self.feed(number, e.Stop())
         self.run_for(5)
         assert number in self.stopped
@@ -75,14 +75,14 @@ class VirtualLan(VirtualSwarm):
         """Return the servers that have logged an event."""
         return {number for number, log in self.logs if log.event == event}
 
-    def exchange(self, kind, client, at=None, *, ciaddr=0, options=()):
+    def exchange(self, kind, client, at=None, *, ciaddr=0, options=(), to=c.BROADCAST_ADDRESS):
         """Send a message to one server or all, and return the first reply within three seconds."""
         encoded = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {code: value.to_bytes(4, "big") for code, value in options}
         request = Message(xid=next(self._xids), chaddr=mac(client).ljust(16, b"\0"), ciaddr=ciaddr, options=encoded)
         self.answers.clear()
         for number in range(len(self.nodes)) if at is None else [at]:
             if number not in self.stopped:
-                self.client_sends(number, request)
+                self.client_sends(number, request, destination=to)
         for wait_s in (0.01, 0.3, 0.7, 2):
             self.run_for(wait_s)
             for answer in self.answers:
@@ -115,6 +115,14 @@ class VirtualLan(VirtualSwarm):
     def renew(self, clients, at=None):
         """Renew the clients' leases; returns the set of the seconds granted, with 0 for a failure."""
         return {self._request(client, at, ciaddr=self.held[client]) for client in clients}
+
+    def renew_by_unicast(self, clients, at):
+        """Like ``renew``, but addressed to one server, as in the RENEWING state."""
+        return {self._request(client, at, ciaddr=self.held[client], to=FIRST_SERVER + at) for client in clients}
+
+    def forget_absence(self, number):
+        """Let a server that is off boot, after which its store cannot tell how long it was off."""
+        self.disks[number].node = replace(self.disks[number].node, alive_at=None)
 
     def reboot(self, clients, at=None):
         """Ask for the clients' addresses as after a reboot; returns the set of the seconds granted."""

@@ -7,6 +7,7 @@ import math
 import random
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..primitives.identifiers import Address, BlockIndex
@@ -119,8 +120,11 @@ class Node:
         elif event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
             components.strangers.on_beacon(event, now)
-        elif components.absences.admits_client(now):
+            components.absences.review(now)
+        elif components.first_contact.admits_client(now):
             self._server.receive(event, now)
+        else:
+            components.first_contact.hold(partial(self._server.receive, event))
         components.settle(now)
         components.directory.note(self._context.effects, now)
         if self._context.stopping:
@@ -169,7 +173,7 @@ class Node:
         if event.node is not None:
             components.data_loss.restore(event.node)
             context.has_partner = event.node.has_partner
-            context.absence.alive_at, context.absence.has_resigned = event.node.alive_at, event.node.has_resigned
+            components.standing.restore(event.node)
             if not context.link_up:
                 components.identity.restore(event.node)
         self._peers.older.is_upgraded = is_upgrade(event)
@@ -183,19 +187,18 @@ class Node:
             components.persisted_peers.restore(peer, now)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
-        alive_at = context.absence.alive_at
-        components.absences.on_absence(Cause.START, now, 0.0 if alive_at is None else now - alive_at)
+        components.absences.on_absence(Cause.START, now, components.standing.absent_s(now))
         if context.has_partner and not context.link_up:
             components.join_swarm(now)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
         if self._context.stopping:
             return
-        self._context.stopping = True
+        self._context.stopping, self._context.stopping_since = True, now
         self._own_blocks.abandon()
         self._components.claims.on_stop()
         self._components.ack_gate.run(now)
-        self._components.resignation.prepare(now)
+        self._components.handover.begin(now)
         self._components.supervisor.stop(now)
 
     def _finish_stop(self, now: float) -> None:
@@ -206,13 +209,11 @@ class Node:
         if components.table.ours:
             components.announcer.announce_last(now)
         components.persisted_claims.save_all()
-        resigns = components.resignation.resign()
-        if resigns:  # which changes the state of its blocks
-            components.supervisor.review_all()
+        hands_over = components.handover.complete()
         if self._peers.partners:
             components.persisted_peers.save_silences(now)
             components.absences.note_alive(now)
-        components.discovery.announce_shutdown(now, resigns=resigns)
+        components.discovery.announce_shutdown(now, hands_over=hands_over)
         self._context.effects.append(Stopped())
 
     def _on_wake(self, event: e.Wake, now: float) -> None:
@@ -249,15 +250,17 @@ class Node:
         if peer is not None:
             self._components.roster.declare_down(peer, now, now)
             self._components.roster.announce(now)
+            self._components.absences.on_verdict(now)
 
     def _on_retire_peer(self, event: e.RetirePeer, now: float) -> None:
         self._components.roster.retire(event.address, now, now)
         self._components.roster.announce(now)
+        self._components.absences.on_verdict(now)
 
     def _on_end_waits(self, event: e.EndWaits, now: float) -> None:
         self._context.log(logging.WARNING, "waits-ended")
-        self._components.absences.confirm(now)
-        self._components.detector.end_waits(now)
+        self._components.absences.end_wait(now)
+        self._components.partners.end_waits(now)
         self._components.supervisor.end_waits(now)
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
@@ -313,8 +316,11 @@ class Node:
         components = self._components
         if event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
-        elif components.absences.admits_client(now):
+            components.absences.review(now)
+        elif components.first_contact.admits_client(now):
             components.load_dhcp6().receive(event, now)
+        else:
+            components.first_contact.hold(partial(components.load_dhcp6().receive, event))
 
     # --- operator commands ------------------------------------------------------------------------
 

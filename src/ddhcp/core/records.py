@@ -37,10 +37,10 @@ class StoredPeer:
     """A known ddhcp peer, by its identity (``address``).
 
     ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
-    it is a failover partner, else 0. ``is_down``: it was declared down, or ``has_resigned``.
+    it is a failover partner, else 0. ``is_down``: it was declared down. ``has_resigned``: it has handed over.
     ``locator``: where it is reached, b"" if at ``address``. ``capabilities``: from its HELLO, 0 if unknown.
     ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
-    ``protected_until``: before this, its free addresses are not taken. ``retired_at``: when it was retired.
+    ``protected_until``: until then it may have leases although it is down. ``retired_at``: when it was retired.
     """
 
     address: NodeIdentity
@@ -64,8 +64,8 @@ class StoredNode:
 
     ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
     ``has_partner``: the node has had a failover partner. ``link_address``: its latest address on the server link, b""
-    if that is ``address``. ``alive_at``: when it was last known to run. ``has_resigned``: its partners may end its
-    leases without it.
+    if that is ``address``. ``alive_at``: when it last ran in step with its partners, None if that is unknown.
+    ``has_resigned``: it handed over at a clean stop, and has not synchronised since.
     """
 
     address: NodeIdentity

@@ -119,6 +119,11 @@ class ReplicaPeerView:
     locator: bytes = b""
     is_heard: bool = False
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the peer is known to run, so that it must not be declared down."""
+        return self.state == "up" or self.is_on_client_link or self.is_heard
+
 
 @dataclass(frozen=True, slots=True)
 class RedundancyView:
@@ -128,9 +133,9 @@ class RedundancyView:
     much longer the node does not allocate because it lost data or was declared down. ``lease_cap_s``: the longest lease
     in the prefix that classic or older nodes share; None without such nodes. ``takeover_s``: until the free addresses
     of peers that are down can be used. ``is_strict``: no timer declares a peer down. ``has_resigned``: this node has
-    not met its partners since it stopped in order. ``unconfirmed_s``: for how much longer it waits for them before it
+    not synchronised since it handed over. ``unconfirmed_s``: for how much longer it waits for them before it
     allocates. ``unreached``: the addresses of the named peers, if none has ever answered. ``leases6``,
-    ``unreplicated6``: the part of those two counts that is of IPv6.
+    ``unreplicated6``: the part of those two counts that is of IPv6. ``standing``: this node's, by name.
     """
 
     leases: int
@@ -145,6 +150,7 @@ class RedundancyView:
     unreached: tuple[bytes, ...] = ()
     leases6: int = 0
     unreplicated6: int = 0
+    standing: str = "current"
 
 
 @dataclass(frozen=True, slots=True)

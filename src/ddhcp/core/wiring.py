@@ -7,15 +7,19 @@ from typing import TYPE_CHECKING
 
 from ..primitives.identifiers import Address, BlockIndex
 from .authority.authority import Authority
+from .authority.partners import Partners
+from .authority.standing import CURRENT, Standing
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
 from .bindings.expiry_agreement import ExpiryAgreement
 from .bindings.granting import Granting
 from .bindings.lead_time import AckGate
+from .bindings.lease_time import LeaseTimes
 from .bindings.record_merge import RecordMerger
 from .bindings.record_publisher import Publisher
 from .bindings.restore import Restorer
 from .bindings.termination import Termination
+from .bindings.unclaimed_blocks import UnclaimedBlocks
 from .clients.admission.gate import Admission
 from .clients.admission.load_balancing import LoadBalancer
 from .clients.admission.rate_limits import RateLimits
@@ -49,8 +53,9 @@ from .failover.absences import Absences
 from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
+from .failover.first_contact import FirstContact
+from .failover.handover import Handover
 from .failover.own_identity import OwnIdentity
-from .failover.resignation import Resignation
 from .failover.roster import RosterExchange
 from .failover.supervisor import Supervisor
 from .identity.peer import Peer
@@ -117,6 +122,11 @@ class Components(State):
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         super().__init__(config, rng)
 
+        # authority: this node's standing, its partners' states, and what it may do in each block
+        standing = self.standing = Standing(self)
+        partners = self.partners = Partners(self, standing)
+        authority = self.authority = Authority(self, standing, partners)
+
         # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
         self.usage = AddressUsage(self)
@@ -125,18 +135,18 @@ class Components(State):
         sync = ClaimSync(self)
         learning = self.learning = Learning(self)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
-        detector = self.detector = FailureDetector(self)
-        self.persisted_peers = PersistedPeers(self, detector)
+        detector = self.detector = FailureDetector(self, standing, partners)
+        self.persisted_peers = PersistedPeers(self, partners, detector)
         self.peer_log = PeerLog(self)
         self.strangers = Strangers(self, discovery, learning)
         activity = self.activity = PeerActivity(self, sync, self.peer_log)
 
         # ownership: block claims
-        arbitration = self.arbitration = ClaimArbitration(self, discovery, placement, persisted_claims)
+        arbitration = self.arbitration = ClaimArbitration(self, partners, discovery, placement, persisted_claims)
         claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
         self.claims = claims
         announcer = self.announcer = Announcer(self, discovery, claims)
-        claimer = self.claimer = BlockClaimer(self, learning, placement, arbitration, claims)
+        claimer = self.claimer = BlockClaimer(self, standing, learning, placement, arbitration, claims)
         orphans = self.orphans = Orphans(self, placement, claimer)
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
         own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
@@ -149,35 +159,39 @@ class Components(State):
         )
 
         # replication: replica selection and the exchange of lease records
-        encoder = Encoder(self)
-        data_loss = self.data_loss = DataLoss(self)
-        channels = self.channels = Channels(self, detector, encoder, data_loss)
+        encoder = Encoder(self, standing, partners)
+        data_loss = self.data_loss = DataLoss(self, standing)
+        channels = self.channels = Channels(self, partners, detector, encoder, data_loss)
         selector = ReplicaSelector(self, placement, detector, channels)
-
-        # authority: what this node may do in each block
-        authority = self.authority = Authority(self, learning, claims, announcer)
 
         # bindings: all changes of lease records
         publisher = Publisher(self, channels, data_loss)
-        agreement = ExpiryAgreement(self, publisher)
+        agreement = ExpiryAgreement(self, partners, publisher)
         merger = RecordMerger(self, publisher, agreement)
-        self.sync_receiver = SyncReceiver(self, peer_claims, channels, encoder, data_loss, merger.merge)
+        self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         ack_gate = self.ack_gate = AckGate(self, publisher)
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
-        granting = self._granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
+        lease_times = self.lease_times = LeaseTimes(self, claims, announcer)
+        unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
+        granting = self._granting = Granting(
+            self, partners, authority, lease_times, publisher, ack_gate, selector, termination, self.usage
+        )
         self.restorer = Restorer(self, own_blocks, publisher)
 
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
-        takeover = AddressTakeover(self, publisher)
+        takeover = AddressTakeover(self, standing, partners, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
         self.supervisor = Supervisor(
             self, own_blocks, channels, authority, agreement, selector, claim_takeover, takeover, balancer
         )
-        self.absences = Absences(self, self.discovery, ownership, channels, data_loss, self.supervisor)
+        self.absences = Absences(
+            self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
+        )
+        self.first_contact = FirstContact(self, discovery, detector, ownership)
         self.takeover = takeover
-        self.resignation = Resignation(self, detector, channels, publisher, balancer)
+        self.handover = Handover(self, standing, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)
         self.identity = OwnIdentity(
             self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster
@@ -186,7 +200,7 @@ class Components(State):
         # who may have an address; its conflict probes run on the client links
         policies = self.policies = PolicyResolver(self)
         probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
-        eligibility = Eligibility(self, authority, granting, probes)
+        eligibility = Eligibility(self, standing, authority, lease_times, granting, probes)
 
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)
@@ -216,11 +230,11 @@ class Components(State):
 
         # clients: allocation
         search = AddressSearch(self, granting, termination, conflicts)
-        allocator = Allocator(self, authority, claimer, eligibility, conflicts, search)
-        committer = LeaseCommitter(self, authority, granting, allocator, conflicts, replies)
+        allocator = Allocator(self, authority, unclaimed, claimer, eligibility, conflicts, search)
+        committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies)
         self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges, replies)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
-        reserved = ReservedOffers(self, authority, claimer, lookup, offers)
+        reserved = ReservedOffers(self, authority, unclaimed, claimer, lookup, offers)
         moves = ReservationMoves(self, claimer, lookup, allocator, conflicts, replies)
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)
 
@@ -230,7 +244,9 @@ class Components(State):
         )
         ack_nak = self._ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)
-        requests = self.requests = RequestHandler(self, authority, eligibility, exchanges, moves, ack_nak, remote)
+        requests = self.requests = RequestHandler(
+            self, authority, unclaimed, eligibility, exchanges, moves, ack_nak, remote
+        )
         release_decline = self._release_decline = ReleaseDeclineHandler(
             self, authority, termination, release_forwarding, policies, allocator, replies
         )
@@ -251,7 +267,7 @@ class Components(State):
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
             balancer, discovery, self.subnet_exchange, self.usage,
-            self.strangers,
+            self.strangers, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(self.settle), Step(self.ensure_supply),
@@ -315,7 +331,7 @@ class Components(State):
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
         self._dispatch(now)
-        if self.context.absence.is_unconfirmed or not self.context.can_commit:
+        if self.standing.state is not CURRENT or not self.context.can_commit:
             self.absences.review(now)
         if sets.to_review or self.table.changed:
             self.supervisor.review_queued(now)
@@ -353,7 +369,7 @@ class Components(State):
                 elif isinstance(event, IdentitySettled):
                     self.context.has_carrier = True
                     self.join_swarm(now)
-                    self.absences.on_absence(Cause.LINK_UP, now)
+                    self.absences.on_absence(Cause.NEW_ADDRESS if event.may_be_clone else Cause.LINK_UP, now)
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
             if self.table.changed:  # a block that was just claimed must be open before its clients resume
@@ -378,6 +394,7 @@ class Components(State):
             self.context.effects.append(self.data_loss.row())
         self.persisted_peers.changed(peer, now)
         self.detector.watch(now)
+        self.absences.review(now)
         self.supervisor.on_peer_changed(peer, now)
         if not peer.is_unreachable:
             self.roster.on_peer_started(now)

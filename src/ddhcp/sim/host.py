@@ -178,6 +178,13 @@ class DdhcpHost(Host):
         self.clock.offset_s += original.now() - self.clock.boot_time(self.engine.now)
         self._latest = -math.inf
 
+    def set_clock_behind(self, seconds: float) -> None:
+        """Let a machine that is off boot with a clock that has missed so many seconds."""
+        self.clock.offset_s -= seconds * self.clock.rate
+        self._latest = -math.inf
+        if self.disk.node is not None:
+            self.disk.node = replace(self.disk.node, alive_at=None)
+
     def change_mac(self) -> None:
         """Give the machine's interfaces new MACs, and the server link the link-local address that follows from that."""
         self._macs += 1

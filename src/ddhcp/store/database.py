@@ -12,6 +12,7 @@ import os
 import sqlite3
 import time
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
@@ -233,6 +234,10 @@ class SqliteStore:
             else:
                 migrate_to_pool(db, pool)
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
+        node = self._contents.node
+        if node is not None and not self._is_clock_saved:
+            # After a boot, the wall clock may be behind by any time, so it cannot tell how long the node was off.
+            self._contents.node = replace(node, alive_at=None)
 
     def _written_at(self) -> float | None:
         """Return the latest modification time of the database and its log, or None if neither exists."""

@@ -78,6 +78,8 @@ _OWNS_NOTHING = 4  # HELLO
 _ARE_OWNED = 8  # HELLO
 _ARE_DOUBTED = 16  # HELLO
 _RESIGNS = 32  # HELLO
+_HANDS_OVER = 64  # HELLO
+_IS_STOPPING = 1  # SYNC
 _IS_PROMISE = 1  # HEARSAY
 _HOLDS_IT = 1  # FOUND
 _IS_NOTE = 1  # LOOKUP
@@ -177,7 +179,7 @@ def _write_hello(m: Hello) -> Encoded:
     plan = [(_PLAN, m.plan)] if m.plan else []
     blocks = [(_BLOCKS, struct.pack(f"!{len(m.blocks)}I", *m.blocks))] if m.blocks else []
     flags = _WANTS_ANSWER * m.wants_answer | _IS_LEAVING * m.is_leaving | _OWNS_NOTHING * m.owns_nothing
-    flags |= _ARE_OWNED * m.are_owned | _ARE_DOUBTED * m.are_doubted | _RESIGNS * m.resigns
+    flags |= _ARE_OWNED * m.are_owned | _ARE_DOUBTED * m.are_doubted | _RESIGNS * m.resigns | _HANDS_OVER * m.hands_over
     served = [(_SERVED, _SERVED_LINK.pack(x.address, x.prefix_len, x.terms)) for x in m.served[:MAX_SERVED]]
     name = [(_NAME, m.name.encode("ascii", "replace")[:MAX_NAME_BYTES])] if m.name else []
     wanted = [(_WANTED, b"".join(m.wanted[:MAX_WANTED]))] if m.wanted else []
@@ -206,11 +208,13 @@ def _write_surrender(m: Surrender) -> Encoded:
 
 def _write_sync(m: Sync) -> Encoded:
     fixed = SYNC_HEAD.pack(m.incarnation, m.addressee, m.number, m.base, m.acknowledged, m.sequence, m.seen)
-    return c.SYNC, 0, fixed, [(_BLOCK_SECTION, write_block_section(section)) for section in m.sections]
+    sections = [(_BLOCK_SECTION, write_block_section(section)) for section in m.sections]
+    return c.SYNC, _IS_STOPPING * m.is_stopping, fixed, sections
 
 
 def _read_sync(flags: int, fixed: tuple[bytes, bytes, int, int, int, int, int], fields: Fields) -> Sync:
-    return Sync(*fixed, [read_block_section(value) for value in all_fields(fields, _BLOCK_SECTION)])
+    sections = [read_block_section(value) for value in all_fields(fields, _BLOCK_SECTION)]
+    return Sync(*fixed, sections, bool(flags & _IS_STOPPING))
 
 
 _WRITERS: dict[type, Callable[..., Encoded]] = {
@@ -253,7 +257,7 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     return Hello(
         wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
         are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),
-        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE], bool(flags & _RESIGNS),
+        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE], bool(flags & _RESIGNS), bool(flags & _HANDS_OVER),
     )  # fmt: skip
 
 

@@ -30,6 +30,7 @@ IS_CONFIRMED: Final = 8  # the sender knows of a grant; otherwise it only found 
 IS_OWN_GRANT: Final = 16  # the client's latest request reached the sender directly
 HAS_GRANTED: Final = 32  # ``granted_ago_ms`` dates a grant by the sender, rather than its start
 IS_AGE_OF_GRANT: Final = 64  # the last grant is at most ``age_s`` old; when the binding began is unknown
+IS_UNSHARED: Final = 128  # with HAS_AGREED: no third member can have got the binding from the sender
 
 # Flags of a section.
 IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes
@@ -137,7 +138,7 @@ class Sync:
     ``incarnation`` is the sender's, ``addressee`` the receiver's as the sender knows it. ``number``: of this segment, 0
     if it only acknowledges. ``base``: the lowest number that the sender still retransmits. ``acknowledged``: the sender
     has stored the receiver's segments up to this one. ``sequence``: the sender's commit sequence; ``seen``: the highest
-    that it saw from the receiver's earlier incarnations.
+    that it saw from the receiver's earlier incarnations. ``is_stopping``: the sender is shutting down.
     """
 
     incarnation: bytes
@@ -148,6 +149,7 @@ class Sync:
     sequence: int
     seen: int
     sections: list[BlockSection]
+    is_stopping: bool = False
 
 
 def write_block_section(section: BlockSection) -> bytes:

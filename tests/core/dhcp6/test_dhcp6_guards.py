@@ -121,6 +121,7 @@ def test_declines_cannot_empty_a_pool():
 
 def test_one_machine_gets_a_limited_number_of_answers_to_solicits():
     lan = make_lan(limits=Limits(identities_per_mac=0, discover_burst=10))
+    assert lan.client().boot()  # a server looks for others before it answers its first client
     solicits = [datagram(Message(c.SOLICIT, 1, {c.OPT_CLIENT_ID: duid(x)}, [Ia(NA, 1)])) for x in range(20)]
     assert answers(lan, solicits) == 10
     other = lan.client()

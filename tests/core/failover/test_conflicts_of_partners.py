@@ -44,6 +44,7 @@ def test_a_server_that_returns_alone_probes_the_address_of_its_former_client(rec
     if record == "released":
         lan.give_back(former, at=1)
     lan.stop(1)
+    lan.declare_down(1, at=0)
     lan.run_for(2 * LEASE_S if record == "expired" else 700)
     if record == "leased":
         lan.give_back(former, at=0)
@@ -53,5 +54,6 @@ def test_a_server_that_returns_alone_probes_the_address_of_its_former_client(rec
     lan.start(1)
     assert lan.reboot([former], at=1) == {0}
     del lan.responders[lan.held[holder]]
-    lan.run_for(20)
-    assert lan.reboot([former], at=1) != {0}
+    lan.run_for(110)
+    # The released address was among those that the server handed over.
+    assert lan.boot(former, at=1) if record == "released" else lan.reboot([former], at=1) != {0}

@@ -162,8 +162,9 @@ def test_peer_down_yields_free_addresses_after_the_lead_time_and_expired_ones_af
     new = lan.arrive(ALL)
     lan.restart(b)
     lan.run_for(15)
+    assert lan.renew(new) == {LEAD_S}  # the other may return too soon to know that it was replaced
+    lan.keep_renewing(new, LEAD_S)
     assert lan.renew(new) == {LEASE_S}
-    lan.run_for(LEAD_S + 20)
     new += lan.arrive(ALL)
     assert len(new) == RANGE_SIZE - 10
     lan.run_for(15)
@@ -540,7 +541,7 @@ def test_the_survivor_serves_after_a_step_of_its_wall_clock(a, b):
 
 
 @either
-def test_in_never_mode_a_returning_server_renews_no_expired_lease_before_it_has_compared(a, b):
+def test_in_never_mode_a_returning_server_grants_no_expired_lease_before_it_has_compared(a, b):
     lan, (sleeper, *_) = pair(4, peer_down_after_s=NEVER)
     lan.kill(a)
     lan.feed(b, e.DeclarePeerDown(lan.addresses[a]))
@@ -549,7 +550,7 @@ def test_in_never_mode_a_returning_server_renews_no_expired_lease_before_it_has_
     lan.partition()
     lan.restart(a)
     lan.run_for(3)
-    assert lan.renew([sleeper], a) == {0}
+    assert lan.reboot([sleeper], a) == {0}
 
 
 def test_servers_that_reach_each_other_only_through_a_third_do_not_rejoin_in_a_loop():

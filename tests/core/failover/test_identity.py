@@ -117,6 +117,8 @@ def test_a_survivor_with_a_new_address_still_serves(a, keys):
     lan.replace_interface(a)
     lan.start(a)
     assert lan.renew(staying) == {LEASE_S}
+    assert not lan.arrive(1)  # it may be a clone whose server link passes nothing yet
+    lan.run_for(100)
     assert len(lan.arrive(15)) == 15
 
 

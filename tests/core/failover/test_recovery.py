@@ -16,6 +16,7 @@ POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
 LEAD_S = DEFAULT_LEAD_TIME_S
 LONG_S = 3 * 3600
+KEPT = 8  # free addresses, by a server that stops
 AUTO = None
 
 # Each server, lease time and mode is paired with each value of the other two.
@@ -56,18 +57,17 @@ def take_over(lan, dead, survivor):
     lan.run_for(LEAD_S + 30)
 
 
-# --- a stop in order --------------------------------------------------------------------------------
+# --- a clean stop -----------------------------------------------------------------------------------
 
 
 @every_setup
-def test_beside_a_stopped_partner_a_server_serves_as_a_single_one(lan, a, lease_s, mode):
+def test_beside_a_stopped_partner_visitors_drain_nothing(lan, a, lease_s):
     staying = lan.arrive(10)
     lan.stop(a)
     assert lan.phases(1 - a) == ["stopped"]
-    kept = 0 if mode is AUTO else SIZE // 8
     for _ in range(3):
-        visitors = lan.arrive(SIZE - 10 - kept)
-        assert len(visitors) == SIZE - 10 - kept
+        visitors = lan.arrive(SIZE - 10 - KEPT)
+        assert len(visitors) == SIZE - 10 - KEPT
         assert {lan.granted[client] for client in visitors[:20]} == {lease_s}  # the last get a short first lease
         assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
     lan.start(a)
@@ -78,51 +78,45 @@ def test_beside_a_stopped_partner_a_server_serves_as_a_single_one(lan, a, lease_
 
 @every_setup
 @pytest.mark.parametrize("is_first", [True, False])
-def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, mode, is_first):
+def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, is_first):
     staying = lan.arrive(10)
     lan.stop(a)
     lan.stop(1 - a)
     lan.run_for(20)
     alone = a if is_first else 1 - a
     lan.start(alone)
-    assert 0 not in lan.renew(staying)
-    if is_first and mode is AUTO:
-        lan.run_for(100)
+    assert lan.renew(staying) == {lease_s}
     assert lan.arrive(1)
-    if is_first and mode == NEVER:
-        lan.declare_down(1 - a, at=a)
     assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
     lan.start(1 - alone)
     assert fills_the_range(lan, 10)
 
 
 @every_setup
-def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s, mode):
+def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s):
     early = lan.arrive(6)
     lan.stop(a)
     later = lan.arrive(40)
     assert lan.renew(early + later) == {lease_s}
     lan.stopped.add(1 - a)
     lan.start(a)
-    assert 0 not in lan.renew(early)
-    if mode == NEVER:
-        lan.declare_down(1 - a, at=a)
-    assert 0 not in lan.renew(later)
-    lan.run_for(100)
+    assert lan.renew(early) == {lease_s}
     assert lan.arrive(1)
+    lan.declare_down(1 - a, at=a)
+    assert 0 not in lan.renew(later)
     lan.start(1 - a)
     assert lan.renew(early + later, at=1 - a) == {lease_s}
 
 
 @every_setup
-def test_the_survivor_remembers_the_stop_after_a_power_cut(lan, a, mode):
+def test_the_survivor_remembers_the_stop_after_a_crash(lan, a, lease_s):
     lan.arrive(4)
     lan.stop(a)
     lan.stopped.add(1 - a)
-    lan.run_for(LEAD_S + 100)
+    lan.run_for(0.3 * lease_s)
     lan.start(1 - a)
     assert lan.phases(1 - a) == ["stopped"]
-    assert len(lan.arrive(SIZE)) >= SIZE - 4 - (0 if mode is AUTO else SIZE // 8)
+    assert len(lan.arrive(SIZE)) >= SIZE - 4 - KEPT
 
 
 @every_setup
@@ -149,7 +143,7 @@ def test_a_server_is_stopped_while_its_partner_cannot_commit(lan, a, lease_s):
     assert len(lan.arrive(10)) == 10
 
 
-@never_setups
+@every_setup
 def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(lan, a, lease_s):
     old = lan.arrive(10)
     lan.stop(a)
@@ -163,12 +157,12 @@ def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(l
 
 
 @every_setup
-def test_one_of_three_stops_and_then_another(lan, a, lease_s, mode):
+def test_one_of_three_stops_and_then_another(lan, a, lease_s):
     staying = lan.arrive(9)
     lan.stop(a)
     lan.stop(2)
     assert lan.phases(1 - a) == ["stopped", "stopped"]
-    wanted = SIZE - 9 - (0 if mode is AUTO else SIZE // 8)
+    wanted = SIZE - 9 - 2 * KEPT
     for _ in range(2):
         assert len(lan.arrive(wanted)) == wanted
         assert lan.keep_renewing(staying, 1.1 * lease_s) == {lease_s}
@@ -181,7 +175,7 @@ def test_one_of_three_stops_and_then_another(lan, a, lease_s, mode):
 
 
 @every_setup
-def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, lease_s, mode):
+def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, lease_s):
     early = {lan.held[client] for client in lan.arrive(4)}
     take_over(lan, a, 1 - a)
     later = lan.arrive(50)
@@ -191,8 +185,7 @@ def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, l
     lan.start(a)
     assert lan.phases(a) == ["unconfirmed"]
     assert not lan.arrive(1)
-    rebooted = lan.reboot([client for client in later[::5] if lan.held[client] not in early])
-    assert mode == NEVER or 0 not in rebooted
+    assert 0 not in lan.renew([client for client in later[::5] if lan.held[client] not in early])
     lan.start(1 - a)
     assert lan.reboot(later) == {lease_s}
     assert lan.arrive(1)
@@ -321,6 +314,7 @@ def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan,
     unknown = lan.arrive(18, at=a)
     assert len(unknown) == 18
     lan.kill(a)
+    lan.run_for(2 * lan.nodes[a].config.heartbeat_s)  # until its beacons are missed
     assert 0 not in lan.renew(unknown)
     lan.arrive(SIZE)
     lan.partition(False)
@@ -404,7 +398,7 @@ def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
         lan.give_back(client, at=1 - a)
     lan.start(a)
     assert [lan.storing(lan.held[client]) for client in clients] == [[]] * 6
-    assert fills_the_range(lan, 0 if how == "stop" else 6)  # after a crash, it cannot rule out a later renewal
+    assert fills_the_range(lan, 6)  # the server that was off cannot rule out a later renewal
 
 
 # --- the operator -----------------------------------------------------------------------------------
@@ -454,7 +448,7 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
     assert fills_the_range(lan, 6)
 
 
-@never_setups
+@every_setup
 def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a):
     lan.arrive(6)
     lan.stop(a)
@@ -483,8 +477,9 @@ def test_a_server_that_was_unplugged_beyond_the_timer_meets_its_partner_before_i
 @pytest.mark.parametrize("kind", [c.DISCOVER, c.REQUEST])
 def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(kind):
     lan = WatchedLan(pool=POOL)
-    lan.feed(1, e.Stop())
-    lan.run_for(10)
+    lan.kill(1)
+    lan.declare_down(1, at=0)
+    lan.run_for(LEAD_S + 30)
     clients = lan.arrive(SIZE - 10)
     lan.users = {address: client for client, address in lan.held.items()}
     lan.stopped.add(0)
@@ -497,9 +492,8 @@ def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(
 
 
 @pytest.mark.parametrize("user", ["another", "itself"])
-@pytest.mark.parametrize("lease_s", [300, 86400], ids=["expired", "running"])
-def test_a_server_that_returns_alone_probes_a_lease_before_it_confirms_a_reboot(user, lease_s):
-    lan = WatchedLan(pool=POOL, lease_time_s=lease_s)
+def test_a_server_that_returns_alone_probes_a_lease_before_it_confirms_a_reboot(user):
+    lan = WatchedLan(pool=POOL, lease_time_s=86400)
     (client,) = lan.arrive(1)
     lan.run_for(20)
     lan.stopped |= {0, 1}
@@ -511,6 +505,18 @@ def test_a_server_that_returns_alone_probes_a_lease_before_it_confirms_a_reboot(
     assert (reply is not None and reply.message_type == c.ACK) == (user == "itself")
     address = lan.held[client]
     assert bool(lan.boot(client) and lan.held[client] == address) == (user == "itself")
+
+
+def test_a_server_that_returns_alone_confirms_an_expired_lease_only_after_its_wait():
+    lan = WatchedLan(pool=POOL, lease_time_s=300)
+    (client,) = lan.arrive(1)
+    lan.run_for(20)
+    lan.stopped |= {0, 1}
+    lan.run_for(10 * LEAD_S)
+    lan.start(1)
+    assert lan.reboot([client]) == {0}
+    lan.run_for(100)
+    assert lan.reboot([client]) == {300}
 
 
 def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
@@ -525,17 +531,18 @@ def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
     assert not lan.duplicates
 
 
-def test_a_resigned_server_that_returns_alone_refuses_no_lease_of_its_partner():
+def test_a_stopped_server_that_returns_alone_refuses_no_lease_of_its_partner():
     lan = VirtualLan(pool=POOL, lease_time_s=300, peer_down_after_s=NEVER, heartbeat_s=15)
     former = {lan.held[client] for client in lan.arrive(SIZE)}
     lan.stop(0)
+    lan.declare_down(0, at=1)
     lan.run_for(400)
     (client,) = lan.arrive(1)
     assert lan.held[client] in former
     lan.stopped.add(1)
     lan.start(0)
-    lan.run_for(120)
-    assert lan.exchange(c.REQUEST, client, ciaddr=lan.held[client]) is None
+    lan.run_for(20)
+    assert 0 not in lan.renew([client])
 
 
 # --- renewals that were not written -----------------------------------------------------------------

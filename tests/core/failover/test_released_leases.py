@@ -120,7 +120,9 @@ def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
     heal(lan)
     lan.stop(1)
     lan.start(0)
-    assert is_withheld(lan, client)
+    assert lan.held[client] not in {lan.held[each] for each in lan.arrive(126)}
+    lan.start(1)
+    assert len(lan.held) + len(lan.arrive(126)) == 126
 
 
 @pytest.mark.parametrize("renewed_for_s", [1, 4 * LEASE_S], ids=["interrupted", "declared down"])

@@ -1,1 +1,1 @@
-"""Derive what this node may do in each address block. Every decision about an address starts from that state."""
+"""This node's standing, its partners' states, and what follows from both for each address block."""

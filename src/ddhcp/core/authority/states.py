@@ -1,4 +1,4 @@
-"""The states of this node's authority over an address block, and of its peers. ``Authority`` derives them."""
+"""The states of this node's authority over an address block. ``Authority`` derives them."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ SETTLING: Final = AuthorityState(
     "their answers, or one second",
 )  # fmt: skip
 LEFT_TO_PARTNER: Final = AuthorityState(
-    NOT_SERVING, "left-to-partner", "this node cannot commit or has resigned, and a running partner serves without it",
-    "a comparison with that partner, or its silence",
+    NOT_SERVING, "left-to-partner", "this node cannot commit, and a running partner serves without it",
+    "a commit, or the partner's silence",
 )  # fmt: skip
 UNCLAIMED: Final = AuthorityState(
     NOT_SERVING, "unclaimed", "no member's claim keeps other nodes out of the block", "a new claim"
@@ -53,8 +53,8 @@ STORE_FAILED: Final = AuthorityState(
     "a commit",
 )
 UNCONFIRMED: Final = AuthorityState(
-    RENEWING_ONLY, "unconfirmed", "this node is back from an absence in which a partner may have taken over",
-    "a comparison with the partners, or 110 seconds",
+    RENEWING_ONLY, "unconfirmed", "this node's standing allows no allocation, or it is checking for a clone",
+    "what ends that standing",
 )  # fmt: skip
 SYNCING: Final = AuthorityState(
     RENEWING_ONLY, "syncing", "this node may have been absent, so its free addresses may have changed",
@@ -85,49 +85,3 @@ STATES: Final = [
     NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, STORE_FAILED, UNCONFIRMED, SYNCING,
     NEVER_CLAIMED, JOINING, RECOVERING, UNKNOWN_LEASES, AWAITING_CONSENT, NORMAL,
 ]  # fmt: skip
-
-# What a client has to show for an address of which this node has no record, from the weakest to the strongest.
-A_WISH: Final = 0  # it asks for the address in a DISCOVER
-A_MEMORY: Final = 1  # it reboots with the address
-A_LEASE: Final = 2  # it renews or rebinds the address
-NOTHING: Final = 3  # no client is believed
-
-
-class PeerState:
-    """One row of the table of peer states.
-
-    ``believed``: the least that a client must show for one of the peer's free addresses. ``new_clients`` and
-    ``expired``: which addresses this node gives to new clients, and when it reuses expired ones.
-    """
-
-    __slots__ = ("believed", "expired", "meaning", "name", "new_clients")
-
-    def __init__(self, name: str, meaning: str, believed: int, new_clients: str, expired: str) -> None:
-        self.name = name
-        self.meaning = meaning
-        self.believed = believed
-        self.new_clients = new_clients
-        self.expired = expired
-
-
-PEER_NORMAL: Final = PeerState("normal", "both store every lease", NOTHING, "its own free addresses", "by agreement")
-PEER_INTERRUPTED: Final = PeerState(
-    "interrupted", "the partner is silent or cannot commit, and may still serve", A_LEASE, "its own free addresses",
-    "no",
-)  # fmt: skip
-PEER_STOPPED: Final = PeerState(
-    "stopped", "the partner has stopped in order, and left no lease unknown", A_WISH, "all free addresses", "at once"
-)
-PEER_DOWN: Final = PeerState(
-    "partner-down", "the partner was declared down", A_MEMORY, "all free addresses after the lead time",
-    "after a lease time",
-)  # fmt: skip
-PEER_UNCONFIRMED: Final = PeerState(
-    "unconfirmed", "this server is back from a long absence, and has not reached the partner", A_WISH,
-    "its own free addresses after 110 s", "no",
-)  # fmt: skip
-PEER_RECOVERING: Final = PeerState(
-    "recovering", "one of the two has lost its disk", NOTHING, "the other server's free addresses",
-    "after a lease time",
-)  # fmt: skip
-PEER_STATES: Final = [PEER_NORMAL, PEER_INTERRUPTED, PEER_STOPPED, PEER_DOWN, PEER_UNCONFIRMED, PEER_RECOVERING]

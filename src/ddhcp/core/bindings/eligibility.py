@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..authority.authority import Authority
-from ..authority.states import A_LEASE, A_MEMORY, A_WISH, NOTHING
+from ..authority.standing import Standing
 from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
 from ..policy import Probe, Reservation
@@ -21,6 +21,7 @@ from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, is_taken, is_used_by
 from ..state.leases import SHORTEST_GRANT_S
 from .granting import Granting
+from .lease_time import LeaseTimes
 
 _MAC_SIZE: Final = 6
 SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
@@ -51,6 +52,11 @@ FORWARDED: Final = Occasion.FORWARDED
 LOOKUP: Final = Occasion.LOOKUP
 LOAN: Final = Occasion.LOAN
 CLAIMS_A_LEASE: Final = (REBOOTING, RENEWING, REBINDING, FORWARDED)  # the client may have been granted it before
+
+
+def is_renewal(occasion: Occasion) -> bool:
+    """Return whether the client says that it is using the address."""
+    return occasion is RENEWING or occasion is REBINDING
 
 
 class Refusal(enum.Enum):
@@ -115,137 +121,181 @@ class Applicant:
         """Return whether ``lease``, in any state, is this client's."""
         return lease is not None and belongs(lease, self.key, self.chaddr)
 
-    def names(self, address: Address) -> bool:
-        """Return whether the client's message asks for ``address``."""
-        return False
-
-    def evidence(self, address: Address, occasion: Occasion) -> int:
-        """Return how much the client's message suggests that it has been granted ``address``."""
-        if occasion is RENEWING or occasion is REBINDING:
-            return A_LEASE
-        if occasion is REBOOTING:
-            return A_MEMORY
-        return A_WISH if (occasion is OFFER or occasion is SELECTING) and self.names(address) else NOTHING
-
 
 class Eligibility(Component):
     """The one rule for who gets an address. It changes nothing."""
 
-    def __init__(self, state: State, authority: Authority, granting: Granting, probes: Probes) -> None:
+    def __init__(
+        self, state: State, standing: Standing, authority: Authority, lease_times: LeaseTimes, granting: Granting,
+        probes: Probes,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._standing = standing
         self._authority = authority
+        self._lease_times = lease_times
         self._granting = granting
         self._probes = probes
 
     def refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
         """Return why ``client`` may not have ``address`` now, or None if it may."""
-        leases, peer = self._leases, client.peer
-        holder = leases.at(address)
-        is_own = client.owns(holder)
-
-        # 1. The configuration. For a running lease, that of the node which saw the client's message counts.
-        is_running = is_own and holder is not None and holder.state in HELD
-        if peer is None or not is_running or occasion is LOAN:
-            misfit = self.misfit(client, address)
-            if misfit is not None:
-                return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion, now) else misfit
-
-        # 2. Authority. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about.
-        is_leased = is_running and holder is not None and holder.state is LEASED
-        is_believed = self._context.has_partner and not is_leased and self._is_believed(client, address, occasion, now)
-        if is_believed:
-            pass  # a silent partner may have granted it
-        elif self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
-            return Refusal.OTHER_NODE
-        elif occasion is OFFER or occasion is LOAN:
-            shortest_s = min(client.lease_s, SHORTEST_GRANT_S)
-            if not self._context.can_commit or not self._authority.may_grant(address, shortest_s, now):
-                return Refusal.NOT_AVAILABLE
-
-        # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this
-        # node returns alone, and the first client reboots with the address. An offer is probed at its REQUEST.
-        may_be_outdated = is_believed or (is_leased and now < self._context.absence.waits_until)
-        if may_be_outdated and is_own and occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client):
-            refusal = self._probe_refusal(client, address, occasion, now)
+        holder = self._leases.at(address)
+        own = holder if client.owns(holder) else None
+        refusal = self._check_configuration(client, address, own, occasion, now)
+        if refusal is not None:
+            return refusal
+        is_leased = own is not None and own.state is LEASED
+        is_believed = not is_leased and self._is_believed(client, address, occasion, now)
+        if not is_believed:
+            refusal = self._check_authority(client, address, holder, own, occasion, now)
             if refusal is not None:
                 return refusal
-
-        # 3. An address that is bound goes to its holder alone, unless the partner may have ended that binding.
-        if holder is not None and is_taken(holder.state) and (is_own or not is_believed or holder.state is not KEPT):
-            absence = self._context.absence
-            if not is_own and occasion in CLAIMS_A_LEASE and (now < absence.waits_until or absence.has_resigned):
-                return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
-            if holder.state is DECLINED:
-                if is_used_by(holder, client.chaddr):
-                    return None  # the client itself answered the probe
-                # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer
-                # from a replica that had not yet received the DECLINE.
-                is_renewal = occasion is RENEWING or occasion is REBINDING
-                may_be_offered = occasion in CLAIMS_A_LEASE and bool(self._replica_sets.at(address).peers)
-                may_keep = is_own and (is_renewal or may_be_offered) and (peer is None or applies_policy(peer))
-                return None if may_keep else Refusal.IN_USE
-            if holder.state is OFFERED:
-                if (occasion is RENEWING or occasion is REBINDING) and client.owns(leases.last_client(address)):
-                    return None  # the last client still uses the address, so its RELEASE was forged
-                if is_own and occasion is not OFFER and self._probes.is_awaited(address):
-                    return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
-            if holder.state is KEPT and leases.is_reserved(address):
-                return Refusal.NOT_AVAILABLE  # excluded since it was leased
-            if (is_own and holder.chaddr == client.chaddr) or self._is_same_host(client, holder):
-                return None
-            if peer is not None:
-                # The REQUEST that follows a lookup is matched by hardware address alone.
-                return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
-            if not is_own:
-                return Refusal.IN_USE
-            # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
-            return self._probe_refusal(client, address, occasion, now) if holder.state in HELD else None
-
-        # 4. An unbound address goes to a client that may have one more.
-        is_reserved = leases.plan.reservation(address) is not None
-        if peer is not None and self._context.authenticator.is_unauthenticated(peer.address):
-            return Refusal.NOT_AVAILABLE
-        if occasion is FORWARDED and not any(client.chaddr):
-            return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
-        if occasion is LOOKUP and peer is not None and not (is_own or is_reserved or peer.partner_address):
-            return Refusal.UNKNOWN_CLIENT  # in a mesh, every renewal of a wished address would have to be forwarded
-        if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
-            return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
+        # A believed client replaces an expired binding, which the partner may have ended.
+        if holder is not None and is_taken(holder.state) and not (is_believed and own is None and holder.state is KEPT):
+            return self._check_binding(client, holder, own is not None, occasion, now)
         # A node that was no replica may have leased the address, before this one took over the block.
         may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
-        if not may_be_leased and not is_believed:
-            if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
+        refusal = self._check_unbound(client, address, own is not None, occasion, is_believed, may_be_leased)
+        if refusal is not None or own is not None or may_be_leased:
+            return refusal
+        return self._check_unused(client, address, holder, occasion, now)
+
+    def _check_configuration(
+        self, client: Applicant, address: Address, own: Lease | None, occasion: Occasion, now: float
+    ) -> Refusal | None:
+        """Step 1. For a running lease, the configuration of the node that saw the client's message counts."""
+        if client.peer is not None and own is not None and own.state in HELD and occasion is not LOAN:
+            return None
+        misfit = self.misfit(client, address)
+        is_left = misfit is not None and self.is_left_to_partner(client, address, occasion, now)
+        return Refusal.PARTNER_DIFFERS if is_left else misfit
+
+    def _check_authority(
+        self,
+        client: Applicant,
+        address: Address,
+        holder: Lease | None,
+        own: Lease | None,
+        occasion: Occasion,
+        now: float,
+    ) -> Refusal | None:
+        """Step 2. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about."""
+        if self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
+            return Refusal.OTHER_NODE
+        if occasion is OFFER or occasion is LOAN:
+            shortest_s = min(client.lease_s, SHORTEST_GRANT_S)
+            if not self._context.can_commit or not self._lease_times.can_cover(address, shortest_s, now):
                 return Refusal.NOT_AVAILABLE
-            if is_reserved and self._authority.is_held(self._context.pool.index_of(address)):
-                return Refusal.NOT_AVAILABLE
-            if occasion is not OFFER and not is_reserved and self._has_other_lease(client, address):
-                return Refusal.NOT_AVAILABLE
+        if own is None or own.state is not LEASED or occasion is RENEWING or not self._standing.is_in_doubt:
+            return None
+        if self._authority.may_be_stale(own, now):
+            return Refusal.UNKNOWN_CLIENT
+        # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this
+        # node returns alone, and the first client reboots with the address. An offer is probed at its REQUEST.
+        is_probed = occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
+        return self._probe_refusal(client, address, occasion, now) if is_probed else None
+
+    def _check_binding(
+        self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion, now: float
+    ) -> Refusal | None:
+        """Step 3. An address that is bound goes to its holder alone."""
+        leases, address = self._leases, holder.address
+        if not is_own and occasion in CLAIMS_A_LEASE and not self._standing.state.is_confirmed:
+            return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
+        if holder.state is DECLINED:
+            return None if self._may_keep_declined(client, holder, is_own, occasion) else Refusal.IN_USE
+        if holder.state is OFFERED:
+            if is_renewal(occasion) and client.owns(leases.last_client(address)):
+                return None  # the last client still uses the address, so its RELEASE was forged
+            if is_own and occasion is not OFFER and self._probes.is_awaited(address):
+                return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
+        if holder.state is KEPT and leases.is_reserved(address):
+            return Refusal.NOT_AVAILABLE  # excluded since it was leased
+        if (is_own and holder.chaddr == client.chaddr) or self._is_same_host(client, holder):
+            return None
+        if client.peer is not None:
+            # The REQUEST that follows a lookup is matched by hardware address alone.
+            return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
+        if not is_own:
+            return Refusal.IN_USE
+        # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
+        return self._probe_refusal(client, address, occasion, now) if holder.state in HELD else None
+
+    def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion) -> bool:
+        if is_used_by(holder, client.chaddr):
+            return True  # the client itself answered the probe
+        # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer from a
+        # replica that had not yet received the DECLINE.
+        may_be_offered = occasion in CLAIMS_A_LEASE and bool(self._replica_sets.at(holder.address).peers)
+        is_checked = client.peer is None or applies_policy(client.peer)
+        return is_own and is_checked and (is_renewal(occasion) or may_be_offered)
+
+    def _check_unbound(
+        self,
+        client: Applicant,
+        address: Address,
+        is_own: bool,
+        occasion: Occasion,
+        is_believed: bool,
+        may_be_leased: bool,
+    ) -> Refusal | None:
+        """Step 4. An unbound address goes to a client that may have one more."""
+        peer, is_reserved = client.peer, self._leases.plan.reservation(address) is not None
+        if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, occasion)):
+            return refusal
+        if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
+            return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
+        if is_believed:
+            return None
+        if not may_be_leased and not self._is_available(client, address, occasion, is_reserved):
+            return Refusal.NOT_AVAILABLE
         # RFC 2131 4.3.2: without a record of the client, a server remains silent. A peer offers a reserved address
         # without leaving a record here.
         is_unknown = occasion in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
-        if is_unknown and not is_believed and not self._context.config.policy.authoritative:
-            return Refusal.UNKNOWN_CLIENT
+        return Refusal.UNKNOWN_CLIENT if is_unknown and not self._context.config.policy.authoritative else None
 
-        # 5. No other device may use it. An offer is probed later, while the address is set aside.
-        mode = self._context.config.policy.conflicts.probe
-        if occasion is OFFER or is_own or is_reserved or may_be_leased:
-            return None
-        if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
-            return None  # DHCPv6 clients detect duplicates themselves
-        # After another client, the RELEASE or DECLINE may have been forged.
-        is_suspect = holder is not None or leases.is_tainted(address) or (is_believed and occasion is REBOOTING)
-        # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
-        is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
-        is_new_user = occasion is not RENEWING and occasion is not REBINDING
-        if not is_suspect and not (mode is Probe.ALWAYS and is_near and is_new_user):
+    def _check_peer(self, client: Applicant, peer: Peer, has_title: bool, occasion: Occasion) -> Refusal | None:
+        """Return why a peer's message cannot bind an address. ``has_title``: it was the client's, or is reserved."""
+        if self._context.authenticator.is_unauthenticated(peer.address):
+            return Refusal.NOT_AVAILABLE
+        if occasion is FORWARDED and not any(client.chaddr):
+            return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
+        if occasion is LOOKUP and not (has_title or peer.partner_address):
+            return Refusal.UNKNOWN_CLIENT  # in a mesh, every renewal of a wished address would have to be forwarded
+        return None
+
+    def _is_available(self, client: Applicant, address: Address, occasion: Occasion, is_reserved: bool) -> bool:
+        if not self._leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
+            return False
+        if is_reserved:
+            return not self._authority.is_held(self._context.pool.index_of(address))
+        return occasion is OFFER or not self._has_other_lease(client, address)
+
+    def _check_unused(
+        self, client: Applicant, address: Address, former: Lease | None, occasion: Occasion, now: float
+    ) -> Refusal | None:
+        """Step 5. No other device may use the address. An offer is probed later, while the address is set aside."""
+        if occasion is OFFER or not self._needs_probe(client, address, former, occasion):
             return None
         responder = self._probes.responder(address, now)
         if responder is None:
             return Refusal.UNPROBED
         # The client's own MAC may stand for another client behind it.
-        is_shared = leases.taken_by(client.chaddr, client.scope) or (holder and holder.chaddr == client.chaddr)
+        is_shared = self._leases.taken_by(client.chaddr, client.scope) or (former and former.chaddr == client.chaddr)
         is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
+
+    def _needs_probe(self, client: Applicant, address: Address, former: Lease | None, occasion: Occasion) -> bool:
+        mode = self._context.config.policy.conflicts.probe
+        if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
+            return False  # DHCPv6 clients detect duplicates themselves
+        if self._leases.plan.reservation(address) is not None:
+            return False
+        if former is not None or self._leases.is_tainted(address):
+            return True  # after another client, the RELEASE or DECLINE may have been forged
+        # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
+        peer = client.peer
+        is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
+        return mode is Probe.ALWAYS and is_near and not is_renewal(occasion)
 
     def _probe_refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
         """Return why a probe does not show that a client's own address is unused by other devices, or None."""
@@ -269,13 +319,9 @@ class Eligibility(Component):
         return None if plan.is_in_ranges(address) else Refusal.OUTSIDE_RANGES
 
     def _is_believed(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
-        """Return whether a client gets the address that it names on its own word (rule 12)."""
-        evidence = NOTHING if client.peer is not None else client.evidence(address, occasion)
-        if evidence == NOTHING or not self._authority.believes(address, evidence, now):
-            return False
-        # Only the allocator may quarantine the address, so the probe's answer must count here.
-        responder = self._probes.responder(address, now)
-        return evidence > A_WISH or not responder or client.chaddr.startswith(responder)
+        """Return whether a client keeps the address that it uses, since a silent partner may have granted it."""
+        is_possible = is_renewal(occasion) and client.peer is None and self._context.has_partner
+        return is_possible and self._authority.believes(address, now)
 
     def is_left_to_partner(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
         """Return whether a running partner may have granted the address under another configuration.

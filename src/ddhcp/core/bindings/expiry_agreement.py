@@ -3,6 +3,7 @@
 Any member may renew a binding, so none knows alone that it has ended. One proposes the end. Each of the others
 commits durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
 until it frees the address, and proposes only while all are reachable: a partition never stops a member from renewing.
+A partner that was out of reach for the whole of a binding cannot renew it, and need not agree.
 """
 
 from __future__ import annotations
@@ -12,12 +13,13 @@ import math
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
+from ..authority.partners import Partners
 from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
-from ..state.lease import DECLINED, KEPT, LEASED, SELF, Lease, LeaseState
+from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -26,8 +28,9 @@ from .record_publisher import REAFFIRM, REASSIGN, Publisher
 class ExpiryAgreement(Component):
     """Lets replicas agree that a binding has ended. ``Lease.agreed_by`` is not None while this node proposes."""
 
-    def __init__(self, state: State, publisher: Publisher) -> None:
+    def __init__(self, state: State, partners: Partners, publisher: Publisher) -> None:
         super().__init__(state)
+        self._partners = partners
         self._publisher = publisher
         self._retry: Timers[BlockIndex] = Timers()  # by block
 
@@ -50,12 +53,14 @@ class ExpiryAgreement(Component):
         if not_before > now:
             self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
         agreed_by = lease.agreed_by or ()
-        if all(peer.address in agreed_by for peer in replicas.peers):
+        voters = [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
+        if all(peer.address in agreed_by for peer in voters):
             if not_before <= now and (lease.doubted_at is None or lease.expires_at <= now):
                 self._free(lease, replicas, now)
             return
         is_due = is_released or (not_before <= now and self._replica_sets.is_leader(replicas))
-        if lease.agreed_by is None and is_due and replicas.is_connected():
+        are_current = not any(peer.is_unreachable or peer.address in replicas.uncompared for peer in voters)
+        if lease.agreed_by is None and is_due and are_current:
             lease.agreed_by = ()
             self._publisher.send(lease.address, now)
 
@@ -67,7 +72,11 @@ class ExpiryAgreement(Component):
             return -math.inf
         if lease.released_at is not None and lease.released_at > replicas.lost_at:
             return -math.inf
-        return replicas.lost_at + with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
+        lost = [x.node for x in replicas.members.values() if x.lost_at is not None and not x.is_cleared]
+        if all(x is not None and self._partners.cannot_have(x, lease, replicas) for x in map(self._peers.get, lost)):
+            return -math.inf
+        lease_s = with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
+        return max(replicas.lost_at + lease_s, self._partners.renewals_end_at(replicas))
 
     def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
         if lease.state is DECLINED:
@@ -78,10 +87,7 @@ class ExpiryAgreement(Component):
             self._leases.end(lease, LeaseState.EXPIRED if lease.released_at is None else LeaseState.RELEASED, now)
         if replicas.peers:
             self._context.count_for(lease.address, "leases_reclaimed")
-        # A resigned partner keeps only the addresses that were free when it stopped.
-        allocator = self._peers.partners.get(self._leases.allocator(lease.address))
-        is_passed = allocator is not None and allocator.has_resigned
-        self._publisher.publish(lease.address, REASSIGN, now, SELF if is_passed else None)
+        self._publisher.publish(lease.address, REASSIGN, now)
         self._context.internal_events.append(AddressesFree())
         if not replicas.has_live(self._leases.allocator(lease.address)) or not self._leases.is_own(replicas.index):
             self._replica_sets.to_review[replicas.index] = None
@@ -106,9 +112,14 @@ class ExpiryAgreement(Component):
         if released_at is not None and (lease.doubted_at is not None or self._may_follow(released_at, record, now)):
             lease.doubted_at = released_at
             self.cancel(lease, now)
-        elif lease.agreed_by is not None and member not in lease.agreed_by:
+        elif lease.agreed_by is not None and member not in lease.agreed_by and self._counts(lease, record):
             lease.agreed_by = (*lease.agreed_by, member)
             self.advance(lease, now)
+
+    def _counts(self, lease: Lease, record: AddressRecord) -> bool:
+        """Return False for the agreement of a member that may have passed the binding to one that is out of reach."""
+        peers = self._replica_sets.at(lease.address).peers
+        return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
 
     def _may_follow(self, released_at: float, record: AddressRecord, now: float) -> bool:
         """Return whether a member's last grant can be later than a release, so that the client may have come back."""

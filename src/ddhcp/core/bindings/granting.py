@@ -9,6 +9,7 @@ from ...dhcp import Message
 from ...dhcp.constants import REQUEST
 from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
+from ..authority.partners import Partners
 from ..compat.capabilities import plan_differs
 from ..effects import ProlongLease
 from ..errors import require
@@ -19,6 +20,7 @@ from ..state.component import Component, State
 from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
 from .lead_time import AckGate, Reply
+from .lease_time import LeaseTimes
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 from .termination import Termination
 
@@ -32,11 +34,13 @@ class Granting(Component):
     """Binds addresses, and has the bindings stored and replicated."""
 
     def __init__(
-        self, state: State, authority: Authority, publisher: Publisher, ack_gate: AckGate, selector: ReplicaSelector,
-        termination: Termination, usage: AddressUsage,
+        self, state: State, partners: Partners, authority: Authority, lease_times: LeaseTimes, publisher: Publisher,
+        ack_gate: AckGate, selector: ReplicaSelector, termination: Termination, usage: AddressUsage,
     ) -> None:  # fmt: skip
         super().__init__(state)
+        self._partners = partners
         self._authority = authority
+        self._lease_times = lease_times
         self._publisher = publisher
         self._ack_gate = ack_gate
         self._selector = selector
@@ -88,7 +92,7 @@ class Granting(Component):
             lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
         index, other = self._context.pool.index_of(address), leases.other_binding(address, key)
         self._context.cover_lease(lease_s)
-        granted_s = self._authority.cover(address, lease_s, now)
+        granted_s = self._lease_times.cover(address, lease_s, now)
         if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the block claim is expiring
             self._context.count_for(address, "unpromised")
             return 0
@@ -122,12 +126,13 @@ class Granting(Component):
             if retry_at < math.inf:
                 self._replica_sets.to_review[replicas.index] = None  # which sets the timer
         lease.since, lease.place = now, SELF
+        self._partners.note_bound(now)
         is_dynamic = self._leases.plan.reservation(lease.address) is None
         lease.is_pending = (is_dynamic and term_s > config.lead_time_s) or config.replicas_before_ack > 0
 
     def _limit_to_lead_time(self, lease: Lease, granted_s: int, now: float) -> int:
         """Shorten an unreplicated lease if it has replicas and none of them is going to answer."""
-        lease.is_pending = bool(self._replica_sets.at(lease.address).peers)
+        lease.is_pending = self._partners.need_lead_time(self._replica_sets.at(lease.address), now)
         if not lease.is_pending or self._ack_gate.can_wait(lease.address):
             return granted_s
         granted_s = min(granted_s, self._context.config.lead_time_s)
@@ -139,15 +144,14 @@ class Granting(Component):
         address, has_moved = lease.address, lease.place != at
         if has_moved:
             self._publisher.report_location(lease, at, now)
-        # After a crash, slack would count as lease time that the partner knows of.
-        slack_s = 0 if self._context.absence.has_resigned else self._context.config.renewal_slack_s
+        slack_s = self._context.config.renewal_slack_s
         is_changed = not lease.held_until or granted_s > lease.granted_s
         if step:
             lease.cover(granted_s, slack_s)
             self._publisher.publish(address, step, now)
             return
         if lease.is_covered(granted_s):
-            claim = self._authority.required_announcement(self._context.pool.index_of(address), granted_s, now)
+            claim = self._lease_times.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
             lease.cover(granted_s, slack_s)

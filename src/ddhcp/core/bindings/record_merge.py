@@ -160,9 +160,6 @@ class RecordMerger(Component):
         if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
             self._publisher.report_end(ours)
         if record.state == wire.RECORD_FREE:
-            is_senders = ours is None and self._leases.allocator(record.address) == sender
-            if is_senders and record.allocator == self._context.address:
-                self._peers.note_transfer(sender, now)
             self._adopt_free(record, now)
         else:
             self._adopt_binding(record, ours if is_same_client else None, sender, now)

@@ -60,10 +60,6 @@ class Exchange(Applicant):
         self.renewal: CachedRenewal | None = None
         self.live_leases_seen = 0
 
-    def names(self, address: Address) -> bool:
-        """Return whether the client's message asks for ``address`` (option 50)."""
-        return self.request.requested_address == address
-
 
 class Translation(Message):
     """A request of a DHCPv6 client in the form of a DHCPv4 message. The pipeline answers it through these methods."""

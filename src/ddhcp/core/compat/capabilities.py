@@ -18,7 +18,7 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
-from ...swarm.constants import CAN_IDENTIFY
+from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
@@ -35,6 +35,7 @@ CAPABILITIES: Final = (
     | CAN_TELL
     | CAN_SUBNETS
     | CAN_IDENTIFY
+    | CAN_INHERIT_SHARE
 )
 
 
@@ -134,9 +135,9 @@ def plan_differs(peer: Peer) -> bool:
     return bool(its_own) and its_own != ours
 
 
-def accepts_resignation(peer: Peer) -> bool:
-    """Return whether a peer serves alone after this node's orderly stop, and leaves it the addresses that it keeps."""
-    return peer.can(CAN_IDENTIFY)
+def takes_handovers(peer: Peer) -> bool:
+    """Return whether a partner, heard or stored, follows the rules for clean stops and for ranks in beacons."""
+    return bool(peer.capabilities & CAN_INHERIT_SHARE)
 
 
 def knows_nodes_by_address(peer: Peer) -> bool:

@@ -100,8 +100,8 @@ class ExtensionDispatcher:
         components.load_balancer.on_hello(peer, message.served)
         components.persisted_peers.on_hello(peer, now)
         components.detector.on_hello(peer, message.served, now)
-        if components.channels.on_hello(peer, now) and message.resigns:
-            components.resignation.accept(peer, now)
+        if components.channels.on_hello(peer, now) and message.hands_over:
+            components.detector.on_handover(peer)
         if is_new and not peer.has_left:
             components.identity.on_peer_started(peer, now)
             components.roster.on_peer_started(now)

@@ -6,8 +6,12 @@ import logging
 import math
 from typing import Final
 
-from ..identity.peer import MISSED_BEACONS, Peer
+from ..authority.partners import Partners
+from ..authority.standing import CURRENT, DEMOTED, WAITING, Standing
+from ..compat.capabilities import takes_handovers
+from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
+from ..membership.failure_detection import FailureDetector
 from ..ownership.ownership import Ownership
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
@@ -17,58 +21,42 @@ from .supervisor import Supervisor
 
 GRACE_S: Final = 110.0  # for a partner to boot too; with the clients' retransmissions, they wait two minutes at most
 MIN_NOTE_INTERVAL_S: Final = 5.0
-LOOKING_S: Final = 1.0  # for partners, after this node may have been unplugged
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 
 
 class Absences(Component):
-    """Decides how far this node distrusts its tables after an absence, and for how long."""
+    """Decides when this node's standing changes, and how far it distrusts its tables after an absence."""
 
     def __init__(
-        self, state: State, discovery: PeerDiscovery, ownership: Ownership, channels: Channels, data_loss: DataLoss,
-        supervisor: Supervisor,
+        self, state: State, standing: Standing, partners: Partners, discovery: PeerDiscovery, detector: FailureDetector,
+        ownership: Ownership, channels: Channels, data_loss: DataLoss, supervisor: Supervisor,
     ) -> None:  # fmt: skip
         super().__init__(state)
+        self._standing = standing
+        self._partners = partners
         self._discovery = discovery
+        self._detector = detector
         self._ownership = ownership
         self._channels = channels
         self._data_loss = data_loss
         self._supervisor = supervisor
-        self._returned_at = self._noted_at = -math.inf
-        self._looking_until = -math.inf
+        self._noted_at = -math.inf
 
     def catch_up(self, now: float) -> None:
-        """Notice a pause of the process. Called before every event."""
+        """Notice a pause of the process, and the end of a wait. Called before every event."""
         if now > self._channels.deadline() + PAUSED_S:
             self.on_absence(Cause.PAUSE, now, now - self._channels.deadline())
             self._channels.run(now)
-
-    def admits_client(self, now: float) -> bool:
-        """Note a client's message. Returns False while this node first looks for its partners; the client retries.
-
-        This node is unplugged, and declares its partners down; they lease its free addresses; it is plugged in again,
-        and hears a client before the next heartbeat. Only the silence of the clients tells that from a dead partner.
-        """
-        context, absence = self._context, self._context.absence
-        if not context.has_partner:
-            return True
-        quiet_s, absence.client_heard_at = now - max(absence.client_heard_at, context.started_at), now
-        if quiet_s > context.down_after_s(context.lease_time_s) and any(
-            peer.is_down and not peer.has_resigned for peer in self._peers.partners.values()
-        ):
-            self._looking_until = now + LOOKING_S
-            self._discovery.discover_peers(now)
-        if now < self._looking_until:
-            context.count("dhcp.drop.looking-for-partners")
-        return now >= self._looking_until
+        if now >= self._standing.ends_at:
+            self.end_wait(now)
 
     def on_absence(self, cause: Cause, now: float, absent_s: float = 0.0) -> None:
         """Stop allocating until the records are compared, and stop renewing too if this node was probably replaced."""
         context, sets = self._context, self._replica_sets
         absence, is_unregistered = context.absence, cause is Cause.UNREGISTERED
         clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
-        absence.is_partner_alive = False  # until the review after this event
-        self._doubt(cause, absent_s, now)
+        if not context.config.has_registry:
+            self._doubt(cause, absent_s, now)
         if cause is Cause.CLOCK_STOP:
             absence.clock_stopped_s += clock_stopped_s
             absence.clock_resumed_at = now
@@ -84,81 +72,112 @@ class Absences(Component):
                 # One member may have seen this node unregistered although another did not.
                 sets.fence(replicas, needs_all=context.config.has_registry)
         self._channels.reconnect(now)
+        self._detector.send_beacons()  # the answers arrive before the partners count as unreachable
         for replicas in sets.all():
             sets.resynchronise(replicas, now)
         self._supervisor.review_all()
         if cause is Cause.CLOCK_STOP:
             self._ownership.on_clock_stop(clock_stopped_s, now)
 
-    # --- rule 11 ----------------------------------------------------------------------------------
+    # --- standing ---------------------------------------------------------------------------------
 
     def _live_partners(self) -> list[Peer]:
         return [peer for peer in self._peers.partners.values() if not peer.is_down]
 
     def _doubt(self, cause: Cause, absent_s: float, now: float) -> None:
-        """Become unconfirmed if a partner can have taken this node's free addresses during the absence."""
-        context, absence, partners = self._context, self._context.absence, self._live_partners()
+        """Wait if a partner can have taken this node's free addresses during the absence, or it may be a clone."""
+        context, standing, partners = self._context, self._standing, self._live_partners()
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
-        has_resigned = absence.has_resigned and cause is Cause.START
-        is_long = absent_s > max(context.config.lead_time_s, 2 * MIN_NOTE_INTERVAL_S)  # no takeover is quicker
-        if not partners or context.config.has_registry or not (is_long or has_resigned):
-            absence.has_resigned = absence.has_resigned and absence.is_unconfirmed
-            return
-        absence.is_unconfirmed, self._returned_at = True, now
-        if is_long or not context.is_strict:  # in strict mode, a node that resigns keeps some addresses
-            absence.waits_until = now + GRACE_S
+        is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
+        # No takeover is quicker. A partner that has handed over waits a lease time.
+        are_stopped = all(map(self._partners.is_stopped, partners))
+        takeover_s = context.longest_term_s if are_stopped else context.config.lead_time_s
+        is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)
+        # Version 0.4 counts a partner as down as soon as it has stopped.
+        is_replaced = is_back_from_stop and not all(map(takes_handovers, partners))
+        if (partners and (is_long or is_replaced)) or (cause is Cause.NEW_ADDRESS and context.has_partner):
+            standing.wait(now + GRACE_S, now)
+            self.note_alive(now)
+        elif is_back_from_stop:
+            standing.serve_alone(now)
 
     def review(self, now: float) -> None:
-        """Follow the partners while this node is unconfirmed or cannot commit. Called after every event then."""
-        context, absence, partners = self._context, self._context.absence, self._live_partners()
-        since = now - MISSED_BEACONS * context.config.heartbeat_s
-        is_alive = any(max(peer.heard_at, peer.beacon_at) > since and not peer.has_left for peer in partners)
-        if is_alive != absence.is_partner_alive:
-            absence.is_partner_alive = is_alive
-            self._supervisor.review_all()
-        if not absence.is_unconfirmed:
-            return
-        compared = [peer for peer in partners if self._channels.has_compared(peer, self._returned_at)]
-        # Two stale nodes must not vouch for each other while the one that carried on is still off.
-        is_vouched = any(not peer.is_unconfirmed for peer in compared) and not context.is_strict
-        if is_vouched or len(compared) == len(partners):
-            self.confirm(now)
-        elif -math.inf < absence.waits_until <= now:
-            absence.waits_until = -math.inf
-            context.log(logging.WARNING, "serving-unconfirmed", seconds=int(GRACE_S))
-            self._supervisor.review_all()
-        if absence.has_resigned and now >= absence.waits_until and not is_alive and not context.is_strict:
-            absence.has_resigned = False
+        """Make the transition that the partners' messages or silence call for, if any."""
+        standing = self._standing
+        before = standing.state
+        if self._is_outranked(now):
+            if before is not DEMOTED:
+                standing.demote(now)
+        elif before is DEMOTED:
+            standing.wait(now + GRACE_S, now)
+        if not standing.state.is_confirmed and standing.state is not DEMOTED:
+            self._review_unconfirmed(now)
+        if standing.state is not before:
             self.note_alive(now)
+            self._supervisor.review_all()
 
-    def confirm(self, now: float) -> None:
-        """Trust this node's tables again."""
-        absence = self._context.absence
-        if absence.is_unconfirmed:
-            absence.is_unconfirmed = absence.has_resigned = absence.is_partner_alive = False
-            absence.waits_until = -math.inf
-            self.note_alive(now)
+    def _is_outranked(self, now: float) -> bool:
+        """Return whether a partner that runs serves without this node."""
+        context, partners = self._context, self._partners
+        if context.is_muted:
+            return any(partners.is_heard(peer, now) for peer in self._live_partners())
+        # A beacon may be older than the synchronisation with a reachable partner.
+        is_confirmed = self._standing.state.is_confirmed
+        return any(
+            (peer.is_unreachable or not is_confirmed) and partners.outranks(peer, now)
+            for peer in self._peers.partners.values()
+        )
+
+    def _review_unconfirmed(self, now: float) -> None:
+        standing, live = self._standing, self._live_partners()
+        compared = [peer for peer in live if self._channels.has_compared(peer, standing.unconfirmed_at)]
+        missing = [peer for peer in live if peer not in compared]
+        # Two stale nodes must not vouch for each other while the one that carried on is still off.
+        is_vouched = any(not peer.is_unconfirmed for peer in compared)
+        are_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
+        if standing.state is WAITING and (is_vouched or are_known):
+            standing.serve_alone(now)
+        if standing.state is WAITING:
+            return
+        if is_vouched:
+            is_confirmed = not missing or not standing.is_back_from_stop
+        else:
+            is_confirmed = not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
+        if is_confirmed:
+            standing.become_current(now)
+
+    def on_verdict(self, now: float) -> None:
+        """Stop waiting for partners that the operator knows to be off."""
+        if not self._live_partners():
+            self.end_wait(now)
+
+    def end_wait(self, now: float) -> None:
+        """Stop waiting for the partners to boot."""
+        if self._standing.state is WAITING:
+            if now >= self._standing.ends_at:
+                self._context.log(logging.WARNING, "serving-unconfirmed", seconds=int(GRACE_S))
+            self._standing.serve_alone(now)
             self._supervisor.review_all()
 
     def note_alive(self, now: float) -> None:
         """Store that this node runs, so that its next start can tell how long it was off."""
-        absence = self._context.absence
         self._noted_at = now
-        if now >= absence.waits_until:  # or a restart would end the wait
-            absence.alive_at = now
+        self._standing.note_alive(now)
         self._context.effects.append(self._data_loss.row())
 
     def deadline(self) -> float:
-        """Return when to store again that this node runs, or to stop waiting for its partners."""
+        """Return when to store again that this node runs, or to end a wait."""
+        return min(self._note_at(), self._standing.ends_at)
+
+    def _note_at(self) -> float:
         context = self._context
-        if not self._peers.partners:
+        if not self._peers.partners or self._standing.state is not CURRENT:
             return math.inf
         # Twice per lead time, so that a quick restart never looks like a long absence.
-        at = max(self._noted_at + max(MIN_NOTE_INTERVAL_S, context.config.lead_time_s / 2), context.started_at)
-        return min(at, context.absence.waits_until) if context.absence.waits_until > -math.inf else at
+        return max(self._noted_at + max(MIN_NOTE_INTERVAL_S, context.config.lead_time_s / 2), context.started_at)
 
     def run(self, now: float) -> None:
         """Store that this node runs, if that is due."""
-        if now >= self.deadline():
+        if now >= self._note_at():
             self.note_alive(now)

@@ -21,8 +21,8 @@ RETRY_S: Final = 5.0  # while blocks are claimed for a partner
 SCOPES_AT_ONCE: Final = 128
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
 FAIR: Final = 0.7  # a partner with less than this fraction of this node's free addresses gets more
-SHORT: Final = 8  # with fewer free addresses, a node takes those of a resigned partner
-KEPT_SHARE: Final = 8  # a node that resigns in strict mode keeps one in so many of its free addresses
+KEPT_SHARE: Final = 8  # a node that stops keeps one in so many of its free addresses
+KEPT_AT_LEAST: Final = 8
 PLENTY: Final = 2048  # a partner with this many free addresses gets no more
 
 
@@ -88,31 +88,20 @@ class AddressBalancer(Component):
             changed |= self._retry
             self._retry, self._retry_at = {}, math.inf
         self._not_before = now + INTERVAL_S
-        partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
+        partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable and not peer.is_stopping]
         for scope in list(changed)[:SCOPES_AT_ONCE]:
             del changed[scope]
-            self._review_shortage(scope)
             if partners and scope < self._leases.plan.scope_count:
                 self._balance(scope, partners, now)
 
-    def _review_shortage(self, scope: ScopeNumber) -> None:
-        """Have the free addresses of resigned partners taken over once this node's own run short."""
-        resigned = [peer for peer in self._peers.partners.values() if peer.has_resigned]
-        short = self._takeover.short_scopes
-        if not resigned or scope >= self._leases.plan.scope_count:
-            short.discard(scope)
-        elif scope not in short and self._leases.free_in_scope(scope) < SHORT:
-            short.add(scope)
-            self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
-
-    def hand_over(self, now: float) -> None:
+    def hand_over(self, partners: list[Peer], now: float) -> None:
         """Pass most free addresses to the partners before a stop. The rest are for a return without them."""
-        partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
         for scope in self._leases.plan.scope_numbers:
             heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
             free = self._leases.free_in_scope(scope)
+            surplus = max(0, free - max(KEPT_AT_LEAST, math.ceil(free / KEPT_SHARE)))
             for position, peer in enumerate(heirs):  # the last ones get the remainder
-                if count := (free - math.ceil(free / KEPT_SHARE) + position) // len(heirs):
+                if count := (surplus + position) // len(heirs):
                     self._pass(scope, peer, count, now)
 
     def _balance(self, scope: ScopeNumber, partners: list[Peer], now: float) -> None:
@@ -129,10 +118,6 @@ class AddressBalancer(Component):
             theirs = leases.free_at(scope, peer.address) + shares.get(peer.address, 0)
             count = min((ours - theirs) // 2, PLENTY - theirs)
             if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(scope)):
-                continue
-            # It may be handing over before it stops. Then it keeps some, so a partner with none is not made to wait.
-            if theirs and now < peer.transferred_at + RETRY_S:
-                self._retry_later(scope, now)
                 continue
             # Its own clients would wait for the claim of its other blocks if this node passed on its spare addresses.
             at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))

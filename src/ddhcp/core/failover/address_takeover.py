@@ -5,7 +5,9 @@ from __future__ import annotations
 import logging
 import math
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import NodeIdentity
+from ..authority.partners import Partners
+from ..authority.standing import Standing
 from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -20,10 +22,11 @@ class AddressTakeover(Component):
     both copies of a lease may be, and the wait is a full lease time.
     """
 
-    def __init__(self, state: State, publisher: Publisher) -> None:
+    def __init__(self, state: State, standing: Standing, partners: Partners, publisher: Publisher) -> None:
         super().__init__(state)
+        self._standing = standing
+        self._partners = partners
         self._publisher = publisher
-        self.short_scopes: set[ScopeNumber] = set()  # those that need the free addresses of resigned partners
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
         """Make this node an active member of a replica set once it has all records. Returns when to recheck."""
@@ -61,30 +64,20 @@ class AddressTakeover(Component):
             return math.inf
         return self._times.recovered_at(replicas, node)
 
-    def _is_kept(self, node: NodeIdentity, index: BlockIndex) -> bool:
-        """Return whether a former member keeps its free addresses, because it may return alone (rule 10)."""
-        peer = self._peers.partners.get(node)
-        if peer is None:
-            return False
-        if self._context.is_strict:  # a third member may have missed the resignation
-            return peer.has_resigned or (peer.is_unreachable and not peer.is_down and not self._context.has_node_list)
-        return peer.has_resigned and self.short_scopes.isdisjoint(self._leases.plan.scopes_in(index))
-
-    def takeover_at(self, replicas: ReplicaSet, former: list[NodeIdentity]) -> float:
-        """Return when no lease can run any more on the free addresses of these former members."""
-        peers = [peer for node in former if (peer := self._peers.get(node)) is not None]
-        return max([self._times.takeover_at(replicas), *(peer.protected_until for peer in peers)])
+    def takeover_at(self, replicas: ReplicaSet) -> float:
+        """Return when no lease can run any more on the free addresses of former members."""
+        return max(self._times.takeover_at(replicas), self._partners.renewals_end_at(replicas))
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
         """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""
         sets, index = self._replica_sets, replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
-        former = [node for node in former if not self._is_kept(node, index)]
-        if not former or not replicas.epoch or replicas.uncompared:
+        former = [node for node in former if not self._partners.keeps_addresses(node)]
+        if not former or not replicas.epoch or replicas.uncompared or not self._standing.state.is_confirmed:
             return math.inf
         if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
             return math.inf
-        safe_at = self.takeover_at(replicas, former)
+        safe_at = self.takeover_at(replicas)
         if safe_at > now:
             return safe_at
         addresses = [address for node in former for address in self._leases.unbound_at(index, node)]

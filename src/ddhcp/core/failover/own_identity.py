@@ -78,7 +78,7 @@ class OwnIdentity(Component):
         """Pause the check for a clone, which starts over with the link."""
         self._check_at = math.inf
 
-    def _settle(self, now: float, *, has_changed: bool) -> None:
+    def _settle(self, now: float, *, has_changed: bool, may_be_clone: bool = False) -> None:
         """Keep the identity if the swarm can tell it from the address, and begin to use it."""
         context, transport = self._context, self._context.transport
         transport.is_checking, self._check_at = False, math.inf
@@ -90,7 +90,7 @@ class OwnIdentity(Component):
             self._follow_address(now)
         elif has_changed:
             context.effects.append(self._data_loss.row())
-        context.internal_events.append(IdentitySettled())
+        context.internal_events.append(IdentitySettled(may_be_clone))
 
     def on_peer_started(self, peer: Peer, now: float) -> None:
         """Take the address as identity if a peer of an older release could not replicate with this node otherwise."""
@@ -147,7 +147,7 @@ class OwnIdentity(Component):
         if now < self._check_at:
             return
         if not self._checks_left:
-            self._settle(now, has_changed=True)
+            self._settle(now, has_changed=True, may_be_clone=True)
             return
         self._checks_left, self._check_at = self._checks_left - 1, now + CHECK_GAP_S
         data = self._encode(self._check(now))

@@ -50,13 +50,14 @@ class Peer:
     ``is_pinned``: replication refers to it, so it is not evicted. ``is_unreachable``: it does not acknowledge.
     ``has_failed``: it has not acknowledged since it was last unreachable, although it may be tried again.
     ``partner_address``: its IPv4 address if it is a failover partner, else 0.
-    ``beacon_at``: the time of its last beacon on a client link.
+    ``failed_at``: when it last became unreachable.
+    ``beacons_since``, ``beacon_at``: the first and last of its latest series of beacons on a client link.
+    ``beacon_rank``: how far it serves without this node; None if its beacons do not tell.
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
 
-    ``has_resigned``: it is down because it stopped in order, until another incarnation of it is heard.
-    ``protected_until``: before this its free addresses are not taken, as it may have granted leases while resigned.
+    ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
+    ``protected_until``: until then it may have leases although it is down.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
-    ``transferred_at``: when it last passed free addresses to this node.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
     ``home``: its home prefix, if that differs from this node's.
@@ -94,13 +95,16 @@ class Peer:
     is_pinned: bool = False
     is_unreachable: bool = False
     has_failed: bool = False
+    failed_at: float = -math.inf
     partner_address: Address = NO_ADDRESS
     beacon_at: float = -math.inf
+    beacons_since: float = -math.inf
+    beacon_rank: int | None = None
     gone_at: float = math.inf
-    has_resigned: bool = False
+    has_handed_over: bool = False
+    is_stopping: bool = False
     protected_until: float = -math.inf
     silent_since: float = math.inf
-    transferred_at: float = -math.inf
     sequence: int = 0
     is_unconfirmed: bool = False
     queued_at: float = -math.inf

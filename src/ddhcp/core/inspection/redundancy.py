@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
-from ..authority import states
+from ..authority.partners import DOWN, INTERRUPTED, LATE_S, NORMAL
 from ..config import NEVER
 from ..identity.peer import Peer
 from ..policy import LONGEST_GRANT_S
@@ -19,7 +19,9 @@ from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import RedundancyView, ReplicaPeerView
 from ..wiring import Components
 
-LATE_S: Final = 2.5  # by which the heartbeat of a running peer may be late
+# Phases that users see besides the rows of the table of partner states.
+UNCONFIRMED: Final = "unconfirmed"  # ``interrupted``, as a node sees it that is back from an absence
+RECOVERING: Final = "recovering"  # ``normal``, but one of the two has lost records
 
 
 class RedundancyInspection(Component):
@@ -28,7 +30,8 @@ class RedundancyInspection(Component):
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._components = components
-        self._authority = components.authority
+        self._standing = components.standing
+        self._partners = components.partners
 
     def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
@@ -46,7 +49,9 @@ class RedundancyInspection(Component):
                 recovering_s = max(recovering_s, self._times.lost_leases_end_at(replicas) - now)
             former = [x for x in replicas.members if not replicas.has_live(x) and leases.unbound_at(replicas.index, x)]
             if former:
-                takeover_s = max(takeover_s, self._components.takeover.takeover_at(replicas, former) - now)
+                takeover_s = max(takeover_s, self._components.takeover.takeover_at(replicas) - now)
+        if not self._standing.state.is_confirmed:  # it also takes the unclaimed blocks only then
+            takeover_s = max([takeover_s, *(x.gone_at - now for x in self._peers.partners.values() if x.is_down)])
         watched = [x.peer for x in channels.all() if channels.is_watched(x.peer)]
         peers = tuple(
             self._peer_view(peer, name_of(peer.address), takeover_s, now)
@@ -55,9 +60,9 @@ class RedundancyInspection(Component):
         )
         return RedundancyView(
             leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s,
-            LONGEST_GRANT_S if self._authority.has_older_nodes(now) else None, takeover_s, context.is_strict,
-            context.absence.has_resigned, max(0.0, context.absence.waits_until - now),
-            self._components.roster.unreached(), leases6, unreplicated6,
+            LONGEST_GRANT_S if self._components.lease_times.has_older_nodes(now) else None, takeover_s,
+            not self._partners.has_timer, self._standing.is_back_from_stop, max(0.0, self._standing.waits_until - now),
+            self._components.roster.unreached(), leases6, unreplicated6, self._standing.state.name,
         )  # fmt: skip
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:
@@ -79,32 +84,47 @@ class RedundancyInspection(Component):
         return sum(not (x.is_unreachable or x.has_failed) and x.address not in lacking for x in replicas.peers) < wanted
 
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
-        context, phase = self._context, self._authority.peer_state(peer, now)
+        context, phase = self._context, self._phase(peer, now)
         state = "unreachable" if peer.is_unreachable or peer.has_failed else "up"
-        if peer.is_down:
-            state = "unreachable" if peer.has_resigned else "down"
+        if peer.is_down and phase != INTERRUPTED.name:
+            state = "down"
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))
         # The last messages of a stopping peer may arrive after its goodbye.
-        since = max(now - context.config.heartbeat_s - LATE_S, self._components.channels.failed_at(peer) + LATE_S)
+        since = max(now - context.config.heartbeat_s - LATE_S, peer.failed_at + LATE_S)
         is_heard = peer.heard_at > since and not peer.has_left
         ends_s = self._ends_at(peer, phase, takeover_s, now) - now
         return ReplicaPeerView(
             peer.address, name, state, silent_s, bool(peer.partner_address),
-            peer.has_beacon(context.config.heartbeat_s, now) and state != "up", phase.name,
+            peer.has_beacon(context.config.heartbeat_s, now) and state != "up", phase,
             ends_s if 0 < ends_s < NEVER / 2 else None, context.transport.locator(peer.address),
             is_heard and state == "unreachable",
         )  # fmt: skip
 
-    def _ends_at(self, peer: Peer, phase: states.PeerState, takeover_s: float, now: float) -> float:
+    def _phase(self, peer: Peer, now: float) -> str:
+        """Name a peer's state. For a reachable one this takes time for each shared block."""
+        state = self._partners.state(peer)
+        if state is not NORMAL and self._partners.is_heard(peer, now):
+            return INTERRUPTED.name
+        if state is NORMAL or state is INTERRUPTED:
+            is_compared = state is NORMAL and self._components.channels.has_compared(
+                peer, self._standing.unconfirmed_at
+            )
+            if peer.partner_address and not self._standing.state.is_confirmed and not is_compared:
+                return UNCONFIRMED
+        for replicas in self._replica_sets.shared_with(peer.address) if state is NORMAL else ():
+            if self._times.is_recovering(replicas, SELF, now) or self._times.is_recovering(replicas, peer.address, now):
+                return RECOVERING
+        return state.name
+
+    def _ends_at(self, peer: Peer, phase: str, takeover_s: float, now: float) -> float:
         """Return when a peer's state, or the wait in it, ends without a message or command."""
-        context = self._context
-        if phase is states.PEER_DOWN:
+        if phase == DOWN.name:
             return now + takeover_s
-        if phase is states.PEER_UNCONFIRMED and now < context.absence.waits_until:
-            return context.absence.waits_until
-        if phase is states.PEER_RECOVERING:
+        if phase == RECOVERING:
             shared = self._replica_sets.shared_with(peer.address)
             return max(self._times.recovered_at(x, node) for x in shared for node in (SELF, peer.address))
-        if phase is states.PEER_INTERRUPTED or phase is states.PEER_UNCONFIRMED:
-            return self._components.detector.down_at(peer, context.longest_term_s)
-        return math.inf
+        if phase != NORMAL.name and now < self._standing.waits_until:
+            return self._standing.waits_until
+        if self._partners.is_heard(peer, now):
+            return math.inf
+        return self._components.detector.down_at(peer, self._context.longest_term_s)

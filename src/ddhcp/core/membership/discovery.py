@@ -73,13 +73,13 @@ class PeerDiscovery(Component):
         """Multicast the keepalive message (HELLO) of a node without address blocks."""
         self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
-    def announce_shutdown(self, now: float, *, resigns: bool) -> None:
+    def announce_shutdown(self, now: float, *, hands_over: bool) -> None:
         """Multicast a HELLO message that announces this node's shutdown."""
         hello = replace(self._hello(wants_answer=False), is_leaving=True)
-        # A resignation binds this node, so it leaves after the commit. Twice, as nothing is retransmitted any more.
-        for address in [*self._peers.partners] * 2 if resigns else []:
-            self._context.send_extension(address, replace(hello, resigns=True), durable=True)
-        if self._context.link_up and not (resigns and len(self._peers) == len(self._peers.partners)):
+        # A handover binds this node, so it leaves after the commit. Twice, as nothing is retransmitted any more.
+        for address in [*self._peers.partners] * 2 if hands_over else []:
+            self._context.send_extension(address, replace(hello, hands_over=True), durable=True)
+        if self._context.link_up and not (hands_over and len(self._peers) == len(self._peers.partners)):
             self._multicast(hello, now)
 
     def identify(self, peer: Peer, now: float) -> None:

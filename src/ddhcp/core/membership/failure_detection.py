@@ -13,17 +13,19 @@ from typing import Final
 from ...dhcp.constants import SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import ServedLink
-from ..compat.capabilities import joins_replica_sets
+from ..authority.partners import Partners
+from ..authority.standing import Standing
+from ..compat.capabilities import joins_replica_sets, takes_handovers
 from ..effects import SendDhcp, SendDhcp6
 from ..events import ClientLink
 from ..identity.peer import Peer
 from ..pool import FIRST_SLOT
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
-BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
+BEACON: Final = b"ddhcp-alive:"  # followed by the sender's identity and rank; no BOOTP message begins so
+_RANK_AT: Final = len(BEACON) + 16
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that is still down when a client is heard this much later
@@ -37,18 +39,20 @@ def is_own_slot(served: ServedLink) -> bool:
 
 def beacon_sender(data: bytes) -> NodeIdentity:
     """Return the identity of the node that sent a beacon."""
-    return NodeIdentity(data[len(BEACON) :])
+    return NodeIdentity(data[len(BEACON) : _RANK_AT])
 
 
 class FailureDetector(Component):
     """Tracks the failover partners: the servers of the same client link or relayed subnets.
 
     Partners that cannot reach each other on the server link exchange beacons on the client link, so that a broken sync
-    cable is not taken for a death. A forged beacon only postpones a takeover.
+    cable is not taken for a death. A forged beacon can only make a node that lacks its partner more cautious.
     """
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
         super().__init__(state)
+        self._standing = standing
+        self._partners = partners
         self._links: dict[str, ClientLink] = {}
         self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}
         self._listening_since = math.inf
@@ -123,11 +127,11 @@ class FailureDetector(Component):
 
     # --- reachability -----------------------------------------------------------------------------
 
-    def on_unacknowledged(self, peer: Peer) -> None:
+    def on_unacknowledged(self, peer: Peer, now: float) -> None:
         """Mark a peer as unreachable, because it has stopped or does not acknowledge replication messages."""
         peer.has_failed = True
         if not peer.is_unreachable:
-            peer.is_unreachable = True
+            peer.is_unreachable, peer.failed_at = True, now
             if not peer.has_left:
                 self._context.count("swarm.replicas_lost")
                 self._context.log(logging.WARNING, "peer-unreachable", **peer.log_fields())
@@ -136,6 +140,7 @@ class FailureDetector(Component):
     def on_acknowledged(self, peer: Peer) -> None:
         """Mark a peer as reachable, because it has acknowledged a replication message."""
         peer.has_failed = False
+        self._partners.on_acknowledged(peer)
         if peer.is_unreachable:
             peer.is_unreachable = False
             self._context.log(logging.INFO, "peer-reachable", **peer.log_fields())
@@ -156,7 +161,7 @@ class FailureDetector(Component):
             return math.inf
         if context.has_node_list and peer.address not in context.nodes:
             return -math.inf
-        return max(self._silence_began_at(peer) + context.down_after_s(lease_s), context.absence.waits_until)
+        return max(self._silence_began_at(peer) + context.down_after_s(lease_s), self._standing.waits_until)
 
     def _silence_began_at(self, peer: Peer) -> float:
         """Return since when this node has listened for a peer in vain. Its own downtime does not count."""
@@ -170,40 +175,16 @@ class FailureDetector(Component):
 
     def declare_down(self, peer: Peer, now: float, by: str) -> None:
         """Declare a peer down in all subnets, until its next message arrives."""
-        if peer.is_down and not peer.has_resigned:
-            return
-        config, lease_s = self._context.config, self._context.longest_term_s
-        # A partner counts this node among the replicas of all its blocks, so its unknown leases are short.
-        if peer.partner_address and len(self._peers.partners) <= config.replicas:
-            lease_s = min(lease_s, config.lead_time_s)
-        if self._context.is_strict and self._context.absence.has_resigned:
-            # Rule 10. This node resigns; the partner grants full-length leases alone, and dies; this node returns.
-            peer.protected_until = now + with_margin_s(self._context.longest_term_s)
-        elif self._context.is_strict and peer.has_resigned:
-            # Rule 10. The peer resigns, returns beyond a partition, and leases an address that it had kept.
-            peer.protected_until = now + with_margin_s(min(lease_s, config.lead_time_s))
-        peer.gone_at = min(peer.gone_at, now + with_margin_s(lease_s))
-        peer.has_resigned = False
-        self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.log_fields())
-        self._context.internal_events.append(PeerChanged(peer))
+        if not peer.is_down:
+            # The timer assumes that a silent peer is off. The operator knows only that it is off now.
+            self._partners.declare_down(peer, self._standing.unconfirmed_at if by == "timer" else now, now)
+            self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.log_fields())
 
-    def accept_resignation(self, peer: Peer, now: float) -> None:
-        """Count a partner that has stopped in order as down, with no lease unknown."""
-        peer.has_resigned, peer.gone_at = True, now
-        self._context.log(logging.INFO, "peer-stopped", **peer.log_fields())
-        self._context.internal_events.append(PeerChanged(peer))
-
-    def on_restarted(self, peer: Peer) -> None:
-        """End a peer's resignation, because another incarnation of it has been heard."""
-        if peer.has_resigned:
-            peer.has_resigned, peer.has_left, peer.gone_at = False, False, math.inf
-
-    def end_waits(self, now: float) -> None:
-        """Stop allowing for unknown leases of the peers that are down."""
-        for peer in self._peers:
-            if peer.is_down and max(peer.gone_at, peer.protected_until) > now:
-                peer.gone_at, peer.protected_until = min(peer.gone_at, now), -math.inf
-                self._context.internal_events.append(PeerChanged(peer))
+    def on_handover(self, peer: Peer) -> None:
+        """Count a partner that has handed over as stopped."""
+        if peer.partner_address and not self._partners.is_stopped(peer):
+            self._partners.on_handover(peer)
+            self._context.log(logging.INFO, "peer-stopped", **peer.log_fields())
 
     def forget(self, peer: Peer) -> None:
         """Stop treating a peer as a failover partner."""
@@ -217,15 +198,25 @@ class FailureDetector(Component):
             return
         # Reply at once: the partner may detect a partition seconds before this node does, and the operator could
         # declare this node down meanwhile. The interval prevents a reply loop.
-        if not peer.is_unreachable and now >= peer.beacon_at + self._context.config.heartbeat_s / 2:
+        heartbeat_s = self._context.config.heartbeat_s
+        is_due = now >= peer.beacon_at + (0.9 * heartbeat_s if peer.is_unreachable else heartbeat_s / 2)
+        self._partners.on_beacon(peer, data[_RANK_AT] if len(data) > _RANK_AT else None, now)
+        peer.awaited_until = now + self._context.silence_s
+        if is_due:
             self._send_beacon(peer)
-        peer.beacon_at, peer.awaited_until = now, now + self._context.silence_s
+
+    def send_beacons(self) -> None:
+        """Ask all partners for a beacon, which shows whether they serve without this node."""
+        for peer in self._peers.partners.values():
+            self._send_beacon(peer)
 
     def _send_beacon(self, peer: Peer) -> None:
         route = self._link_to(peer.partner_address)
         if route is None or self._context.is_muted:
             return
         beacon = BEACON + self._context.address
+        if takes_handovers(peer):
+            beacon += bytes((self._partners.rank(peer),))
         if peer.partner_address >= FIRST_SLOT:  # the link has no IPv4
             self._context.effects.append(SendDhcp6(route[0], beacon, _DHCP6_SERVERS, _DHCP6_PORT))
         else:
@@ -250,7 +241,7 @@ class FailureDetector(Component):
             self._send_beacon(peer)
             # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
             forgotten_at = max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S
-            if context.absence.client_heard_at > forgotten_at and not peer.has_resigned:
+            if context.absence.client_heard_at > forgotten_at:
                 self.forget(peer)
             elif not peer.is_down and now >= self.down_at(peer, context.longest_term_s):
                 self.declare_down(peer, now, "registry" if context.has_node_list else "timer")

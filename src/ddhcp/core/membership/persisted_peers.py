@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 
 from ...primitives.identifiers import NodeIdentity
+from ..authority.partners import Partners
 from ..effects import ForgetPeer, SavePeer
 from ..identity.peer import Peer
 from ..records import StoredPeer
@@ -27,8 +28,9 @@ MAX_ROWS = 1024  # further peers are not persisted
 class PersistedPeers(Component):
     """Writes the known ddhcp peers to the lease store, and restores them at startup."""
 
-    def __init__(self, state: State, detector: FailureDetector) -> None:
+    def __init__(self, state: State, partners: Partners, detector: FailureDetector) -> None:
         super().__init__(state)
+        self._partners = partners
         self._detector = detector
         self._silence_saved_at = -math.inf
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
@@ -64,17 +66,18 @@ class PersistedPeers(Component):
         if peer is None:
             return
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
-        peer.capabilities, peer.sequence, peer.has_resigned = row.capabilities, row.sequence, row.has_resigned
-        peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
+        peer.capabilities, peer.sequence = row.capabilities, row.sequence
         if row.locator:
             self._context.transport.learn(row.address, row.node_id, row.locator, -math.inf)
         if row.silent_s:
             peer.silent_since, peer.has_failed = now - row.silent_s, True
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
-        if row.is_down:
-            peer.gone_at, peer.is_unreachable = row.known_until, bool(row.partner_address)
-        elif row.partner_address or (row.locator and self._context.transport.is_routed(row.locator)):
+        self._partners.restore(peer, row)
+        if row.partner_address and (row.is_down or row.has_resigned):
+            peer.is_unreachable, peer.has_left = True, row.has_resigned
+        is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
+        if not peer.is_down and (row.partner_address or is_routed):
             # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.
             peer.awaited_until, peer.awaited_since = now + self._silence_s, now
         self._states[row.address] = self._state_of(peer)
@@ -92,8 +95,8 @@ class PersistedPeers(Component):
 
     def _state_of(self, peer: Peer) -> tuple[object, ...]:
         return (
-            peer.partner_address, peer.gone_at, peer.has_resigned, peer.protected_until, peer.capabilities,
-            self._context.transport.locator(peer.address), peer.address in self._peers.retired,
+            peer.partner_address, peer.gone_at, self._partners.is_stopped(peer), peer.protected_until,
+            peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
             bool(peer.partner_address) and peer.has_failed,
         )  # fmt: skip
 
@@ -168,8 +171,8 @@ class PersistedPeers(Component):
         return StoredPeer(
             peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down,
             b"" if locator == peer.address else locator, peer.capabilities, self._detector.silent_s(peer, now),
-            peer.sequence, peer.has_resigned, peer.protected_until if peer.protected_until > now else None,
-            self._peers.retired.get(peer.address),
+            peer.sequence, self._partners.is_stopped(peer),
+            peer.protected_until if peer.protected_until > now else None, self._peers.retired.get(peer.address),
         )  # fmt: skip
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
+from ..authority.standing import Standing
 from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
@@ -38,9 +39,11 @@ class BlockClaimer(Component):
     """
 
     def __init__(
-        self, state: State, learning: Learning, placement: Placement, arbitration: ClaimArbitration, claims: Claims
-    ) -> None:
+        self, state: State, standing: Standing, learning: Learning, placement: Placement,
+        arbitration: ClaimArbitration, claims: Claims,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._standing = standing
         self._learning = learning
         self._placement = placement
         self._arbitration = arbitration
@@ -68,11 +71,9 @@ class BlockClaimer(Component):
     # --- demand -------------------------------------------------------------------------------------
 
     def _may_claim(self, now: float) -> bool:
-        context, absence = self._context, self._context.absence
-        # Partners that count this node as down claim its share without asking it.
-        is_bypassed = absence.has_resigned or context.is_muted or now < absence.waits_until
+        context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
-        return is_active and not is_bypassed and not self._learning.is_running
+        return is_active and self._standing.may_claim and not self._learning.is_running
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""

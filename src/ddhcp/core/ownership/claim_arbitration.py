@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ..authority.partners import Partners
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
@@ -39,9 +40,11 @@ class ClaimArbitration(Component):
     """Requests consent to block claims from the nodes that arbitrate them, and arbitrates for peers."""
 
     def __init__(
-        self, state: State, discovery: PeerDiscovery, placement: Placement, persisted_claims: PersistedClaims
-    ) -> None:
+        self, state: State, partners: Partners, discovery: PeerDiscovery, placement: Placement,
+        persisted_claims: PersistedClaims,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._partners = partners
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
@@ -63,9 +66,9 @@ class ClaimArbitration(Component):
     # --- finding arbiters --------------------------------------------------------------------------
 
     def _may_be_active(self, peer: Peer, now: float) -> bool:
-        """Return whether a peer may be a running ddhcp node, possibly beyond a partition."""
-        is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ddhcp(peer, now)
-        return is_running and Peers.active_until(peer, self._context.silence_s) > now
+        """Return whether a peer may be a ddhcp node that claims blocks, possibly beyond a partition."""
+        is_running = (not peer.has_left or bool(peer.partner_address)) and not self._partners.is_stopped(peer)
+        return is_running and Peers.may_be_ddhcp(peer, now) and Peers.active_until(peer, self._context.silence_s) > now
 
     def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:
         """Return whether a node may arbitrate claims on an address block.

@@ -63,6 +63,11 @@ class Ownership(Component):
         return self._learning.is_running
 
     @property
+    def has_learned(self) -> bool:
+        """Whether the node has listened for block claims, and relies on what it heard."""
+        return self._context.config.learning_phase and not self._learning.is_running
+
+    @property
     def is_syncing(self) -> bool:
         """Whether the node is still requesting its peers' block claims."""
         return self._sync.is_syncing

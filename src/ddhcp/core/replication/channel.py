@@ -58,7 +58,7 @@ class Channel:
         self.owes_ack = False
         self.seen = 0
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
-        self.acknowledged_at = self.failed_at = -math.inf
+        self.acknowledged_at = -math.inf
         self._early: dict[int, list[BlockSection]] = {}
 
     def update(self, index: BlockIndex) -> Update:

@@ -6,6 +6,7 @@ import logging
 import math
 from typing import Final
 
+from ..authority.standing import Standing
 from ..effects import SaveNode
 from ..records import StoredNode
 from ..state.component import Component, State
@@ -18,8 +19,9 @@ RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have
 class DataLoss(Component):
     """Detects a lost or rolled-back lease store: a peer has seen a higher commit sequence number than it holds."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, standing: Standing) -> None:
         super().__init__(state)
+        self._standing = standing
         self._sequence = self._started_with = 0
         self._advanced_at = self._detected_at = -math.inf
         self._has_written = True
@@ -31,13 +33,9 @@ class DataLoss(Component):
     def row(self) -> SaveNode:
         """Return the lease store write that persists this node's identity and commit sequence number."""
         context = self._context
-        absence, link_address = context.absence, context.transport.local if context.transport.has_moved else b""
-        return SaveNode(
-            StoredNode(
-                context.address, context.node_id, self._sequence, context.has_partner, link_address, absence.alive_at,
-                absence.has_resigned,
-            )
-        )  # fmt: skip
+        link_address = context.transport.local if context.transport.has_moved else b""
+        node = StoredNode(context.address, context.node_id, self._sequence, context.has_partner, link_address)
+        return SaveNode(self._standing.stored(node))
 
     def note_written(self) -> None:
         """Record that a lease was written to the lease store."""

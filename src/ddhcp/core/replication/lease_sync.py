@@ -12,6 +12,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
+from ..authority.partners import Partners
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
@@ -38,8 +39,11 @@ _MAX_NUMBER: Final = 1 << 62
 class Channels(Component):
     """The replication streams to all failover partners and replicas."""
 
-    def __init__(self, state: State, detector: FailureDetector, encoder: Encoder, data_loss: DataLoss) -> None:
+    def __init__(
+        self, state: State, partners: Partners, detector: FailureDetector, encoder: Encoder, data_loss: DataLoss
+    ) -> None:
         super().__init__(state)
+        self._partners = partners
         self._detector = detector
         self._encoder = encoder
         self._data_loss = data_loss
@@ -86,11 +90,6 @@ class Channels(Component):
         if channel is None or channel.acknowledged_at < since or peer.is_unreachable:
             return False
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
-
-    def failed_at(self, peer: Peer) -> float:
-        """Return when a peer last became unreachable."""
-        channel = self._channels.get(peer.address)
-        return -math.inf if channel is None else channel.failed_at
 
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
@@ -178,7 +177,6 @@ class Channels(Component):
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
             return False
         channel.restart(incarnation, now)
-        self._detector.on_restarted(channel.peer)
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
@@ -187,10 +185,8 @@ class Channels(Component):
         return True
 
     def _set_unreachable(self, channel: Channel, now: float) -> None:
-        if not channel.peer.is_unreachable:
-            channel.failed_at = now
         self._requeue(channel, now)
-        self._detector.on_unacknowledged(channel.peer)
+        self._detector.on_unacknowledged(channel.peer, now)
 
     def _requeue(self, channel: Channel, now: float) -> None:
         """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
@@ -220,6 +216,7 @@ class Channels(Component):
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
+        self._partners.on_sync(peer, is_stopping=message.is_stopping)
         self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):
@@ -312,6 +309,6 @@ class Channels(Component):
         if context.has_carrier and not context.is_muted and not context.authenticator.is_unauthenticated(address):
             message = Sync(
                 context.incarnation, channel.incarnation, number, channel.base, channel.received,
-                self._data_loss.sequence(now), channel.seen, sections,
+                self._data_loss.sequence(now), channel.seen, sections, context.stopping,
             )  # fmt: skip
             context.send_extension(address, message, durable=True)

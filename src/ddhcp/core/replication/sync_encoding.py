@@ -11,8 +11,10 @@ from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
 from ...swarm.identity import ENVELOPE_OVERHEAD
 from ...swarm.sync import AddressRecord, BlockSection
+from ..authority.partners import Partners
+from ..authority.standing import Standing
 from ..state.blocks import MAX_TIMEOUT_S
-from ..state.component import Component
+from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
@@ -27,6 +29,11 @@ def _whole(seconds: float) -> int:
 
 class Encoder(Component):
     """Encodes lease records for replication: times become durations, and this node is named by its address."""
+
+    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
+        super().__init__(state)
+        self._standing = standing
+        self._partners = partners
 
     def next_segment(self, channel: Channel, now: float) -> list[BlockSection]:
         """Take as many pending updates from a replication channel as fit into one datagram."""
@@ -101,7 +108,7 @@ class Encoder(Component):
             section.flags |= wire.CONFIRMS_CLAIM
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
-        if replicas.is_fenced or self._context.absence.is_unconfirmed:
+        if replicas.is_fenced or not self._standing.state.is_confirmed:
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
@@ -120,6 +127,10 @@ class Encoder(Component):
         elif lease.state is DECLINED:
             record.state = wire.RECORD_DECLINED
         record.flags = _flags(lease, to)
+        if lease.has_agreed:
+            replicas = self._replica_sets.at(address)
+            if all(peer.address == to or self._partners.cannot_have(peer, lease, replicas) for peer in replicas.peers):
+                record.flags |= wire.IS_UNSHARED
         record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
         if lease.state is LEASED and (granted_at := self._estimate_grant(lease)) is not None:

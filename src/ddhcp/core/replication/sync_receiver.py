@@ -8,6 +8,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
+from ..authority.partners import Partners
 from ..identity.peer import Peer
 from ..ownership.peer_claims import PeerClaims
 from ..records import StoredMember, StoredReplicaSet
@@ -34,6 +35,7 @@ class SyncReceiver(Component):
     def __init__(
         self,
         state: State,
+        partners: Partners,
         peer_claims: PeerClaims,
         channels: Channels,
         encoder: Encoder,
@@ -41,6 +43,7 @@ class SyncReceiver(Component):
         merge: Callable[[wire.AddressRecord, NodeIdentity, float], bool],
     ) -> None:
         super().__init__(state)
+        self._partners = partners
         self._peer_claims = peer_claims
         self._channels = channels
         self._encoder = encoder
@@ -235,7 +238,7 @@ class SyncReceiver(Component):
             self._replica_sets.cover(replicas)
         if flags & wire.HAS_OWN_GRANTS:
             self._replica_sets.clear(replicas, peer.address)
-        self._peers.note_compared(peer, is_unconfirmed=bool(flags & wire.IS_FENCED))
+        self._partners.on_synchronised(peer, is_unconfirmed=bool(flags & wire.IS_FENCED))
         if flags & wire.CONFIRMS_CLAIM:
             self._peer_claims.on_claim_confirmed(replicas.index)
         if not flags & wire.IS_FENCED and not replicas.needs_all:

@@ -11,6 +11,7 @@ class Cause(enum.Enum):
 
     START = "the process has started"
     LINK_UP = "the server link has come up"
+    NEW_ADDRESS = "the process has started at another address, so it may be a clone"
     STORE_REPAIRED = "commits succeed again, which ends its silence"
     PAUSE = "the process did not run for a while"
     CLOCK_STOP = "the machine was suspended, or its wall clock was stepped"
@@ -25,12 +26,6 @@ class Absence:
         self.clock_resumed_at = -math.inf  # the end of the last one
         self.bypassed_until = -math.inf  # until when peers may claim blocks without asking this node
         self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
-        self.alive_at: float | None = None  # as stored: this node ran then, and was not waiting for its partners
-        # Rule 11: partners may have taken over, and this node has not compared with them since.
-        self.is_unconfirmed = False
-        self.waits_until = -math.inf  # until then an unconfirmed node allocates nothing
-        self.has_resigned = False  # rule 10; stored; implies ``is_unconfirmed`` after a start
-        self.is_partner_alive = False  # kept current only while this node is unconfirmed or cannot commit
 
     def missed_since(self, at: float) -> float:
         """Return how many seconds this node's clock may have missed since it showed ``at``."""

@@ -108,6 +108,7 @@ class Context:
         self.served_addresses = self.ever_served = AddressSet()
         self.subnets_digest = b""
         self.stopping = False
+        self.stopping_since = math.inf
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
         self.longest_term_s = self.lease_time_s
@@ -190,11 +191,6 @@ class Context:
         # Between sites there are no beacons, so a cut cannot be told from a death.
         configured_s = self.config.peer_down_after_s
         return NEVER if configured_s is None and self.has_remote_peer else configured_s
-
-    @property
-    def is_strict(self) -> bool:
-        """Whether no partition may cause a duplicate, so that the rules which trade safety for service are off."""
-        return self.config.has_registry or self._peer_down_after_s == NEVER
 
     @property
     def is_muted(self) -> bool:

@@ -95,6 +95,8 @@ class OtherServerChosen:
 class IdentitySettled:
     """The server link is up, and this node may speak under its identity, which may be a new one."""
 
+    may_be_clone: bool = False  # nobody has answered its check, but the link may not pass packets yet
+
 
 @dataclass(slots=True)
 class LinksChanged:

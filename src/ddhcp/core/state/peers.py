@@ -51,10 +51,9 @@ class Peers:
                 self._evict_one()
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
         peer.node_id = node_id
-        if not peer.has_resigned:  # its last announcement can arrive after its resignation
-            peer.has_left, peer.gone_at, peer.silent_since = False, math.inf, math.inf
-            if self.retired:
-                self.retired.pop(address, None)
+        peer.has_left, peer.gone_at, peer.silent_since = False, math.inf, math.inf
+        if self.retired:
+            self.retired.pop(address, None)
         peer.heard_at = max(peer.heard_at, now)
         if not peer.is_ddhcp:
             self._classic.note_message(peer, now)
@@ -75,19 +74,10 @@ class Peers:
         """Allow the eviction of a peer with which this node no longer replicates leases."""
         peer.is_pinned = peer.is_unreachable = peer.has_failed = False
 
-    def note_compared(self, peer: Peer, *, is_unconfirmed: bool) -> None:
-        """Record whether a peer, at the end of a comparison, was itself back from an absence."""
-        peer.is_unconfirmed = is_unconfirmed
-
     @property
     def has_differing_partner(self) -> bool:
         """Whether a reachable failover partner has a conflicting configuration, as during an edit."""
         return any(peer.differences for peer in self.partners.values() if not peer.is_unreachable)
-
-    def note_transfer(self, node: NodeIdentity, now: float) -> None:
-        """Record that a partner has passed a free address to this node."""
-        if node in self.partners:
-            self.partners[node].transferred_at = now
 
     def note_sequence(self, peer: Peer, sequence: int) -> None:
         """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""

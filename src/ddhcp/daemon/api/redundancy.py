@@ -7,21 +7,23 @@ from collections.abc import Iterator, Sequence
 from shlex import quote
 
 from ...console.durations import duration
-from ...core.authority import states
+from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
+from ...core.authority.standing import DEMOTED
+from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from .health import WARNING, Problem, listed
 from .rows import address_text
 
-END_WAIT = "ddhcpctl end-wait"
-PHASES = tuple(state.name for state in states.PEER_STATES)
 _MEANINGS = {
-    states.PEER_NORMAL.name: "Leases are replicated.",
-    states.PEER_INTERRUPTED.name: "All leases are renewed; new clients get only this node's free addresses.",
-    states.PEER_STOPPED.name: "It was stopped in order; this node serves all clients.",
-    states.PEER_DOWN.name: "It counts as off; this node takes over its free addresses.",
-    states.PEER_UNCONFIRMED.name: "This node has not reached it since returning; clients keep the address they name.",
-    states.PEER_RECOVERING.name: "One of the two lost lease records; new clients get the other's free addresses.",
+    NORMAL.name: "Leases are replicated.",
+    INTERRUPTED.name: "All leases are renewed; new clients get only this node's free addresses.",
+    STOPPED.name: "It was shut down cleanly; this node serves all clients.",
+    DOWN.name: "It counts as off; this node takes over its free addresses.",
+    UNCONFIRMED: "This node has not reached it since returning; stored leases are renewed.",
+    RECOVERING: "One of the two lost lease records; new clients get the other's free addresses.",
 }
+PHASES = tuple(_MEANINGS)
+_DEMOTED = " Until then this node serves no new client, as its partner may have leased any free address."
 
 
 def redundancy_status(view: RedundancyView) -> dict[str, object]:
@@ -41,7 +43,7 @@ def redundancy_status(view: RedundancyView) -> dict[str, object]:
                 "partner": peer.is_partner,
                 "on_client_link": peer.is_on_client_link,
                 "phase": peer.phase,
-                "meaning": _MEANINGS[peer.phase],
+                "meaning": _meaning(peer, view),
                 "ends_s": None if peer.ends_s is None else math.ceil(peer.ends_s),
                 "at_end": _at_end(peer, view),
                 "command": _command(peer, view),
@@ -59,14 +61,9 @@ def wait_s(view: RedundancyView) -> float:
     return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
 
 
-def is_running(peer: ReplicaPeerView) -> bool:
-    """Return whether a peer is known to run, so that it must not be declared down."""
-    return peer.state == "up" or peer.is_on_client_link or peer.is_heard
-
-
 def is_off(peer: ReplicaPeerView) -> bool:
     """Return whether a peer was stopped or declared down."""
-    return peer.phase in (states.PEER_STOPPED.name, states.PEER_DOWN.name)
+    return peer.phase in (STOPPED.name, DOWN.name)
 
 
 def new_ranges_warning(view: RedundancyView) -> str | None:
@@ -75,29 +72,35 @@ def new_ranges_warning(view: RedundancyView) -> str | None:
     if not absent:
         return None
     warning = f"No contact with {labels(absent)}: new addresses may be unusable until contact returns"
-    if any(map(is_running, absent)):
+    if any(peer.is_running for peer in absent):
         return f"{warning}."
     return f"{warning} or, if it is off, you run `ddhcpctl peer-down {quote(label(absent[0]))}`."
+
+
+def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
+    if view.standing == DEMOTED.name and peer.is_running:
+        return "It has served without this node, which renews its own leases and serves no new client."
+    return _MEANINGS[peer.phase]
 
 
 def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     """Say what happens after ``peer.ends_s``, in words that "in 5m" can follow."""
     if peer.ends_s is None:
         return None
-    if peer.phase == states.PEER_DOWN.name:
+    if peer.phase == DOWN.name:
         return "The takeover is"
-    if peer.phase == states.PEER_RECOVERING.name:
+    if peer.phase == RECOVERING:
         return "Both serve new clients again"
-    if peer.phase == states.PEER_UNCONFIRMED.name and view.unconfirmed_s:
-        return "This node serves new clients"
-    return "The peer is declared down"
+    return "This node serves new clients" if view.unconfirmed_s else "The peer is declared down"
 
 
 def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
-    """Return the command that gives clients more service, if the operator knows that the peer is off."""
-    if peer.phase in (states.PEER_DOWN.name, states.PEER_RECOVERING.name) or view.unconfirmed_s:
-        return END_WAIT if wait_s(view) else None
-    if is_running(peer) or (peer.phase == states.PEER_STOPPED.name and not view.is_strict):
+    """Return the command that gives clients more service, and is safe if the peer is off.
+
+    ``end-wait`` is no such command: it is safe only if the operator knows which leases the peer has granted.
+    """
+    is_in_hand = peer.phase == DOWN.name or (peer.phase == STOPPED.name and not view.is_strict)
+    if peer.is_running or is_in_hand or view.unconfirmed_s:
         return None
     return f"ddhcpctl peer-down {quote(label(peer))}"
 
@@ -117,14 +120,13 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         yield Problem(
             "takeover-pending", WARNING,
             f"The free addresses of a peer that is down become usable in {_time(view.takeover_s)}, when any lease that "
-            f"it did not replicate has expired. If it granted none, `{END_WAIT}` uses them now.",
+            "it did not replicate has expired.",
         )  # fmt: skip
     if view.recovering_s > 0:
         yield Problem(
             "recovering", WARNING,
             "This node may lack lease records: a server was declared down, or its store was lost or rolled back. It "
-            f"renews leases, and allocates from the affected blocks again in {_time(view.recovering_s)}. If no lease "
-            f"is unknown, `{END_WAIT}` ends the wait.",
+            f"renews leases, and allocates from the affected blocks again in {_time(view.recovering_s)}.",
         )  # fmt: skip
     if view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
@@ -137,22 +139,22 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
 
 def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
-    if cut_off := [peer for peer in unreachable if is_running(peer)]:
+    if cut_off := [peer for peer in unreachable if peer.is_running]:
         yield Problem(
             "peer-partitioned", WARNING,
             f"Running, but not replicating: {labels(cut_off)}. The server link is broken, at least in one direction: "
-            "check the cable, the key and the firewall (UDP 1234 and 1235 over IPv6, or swarm.routed-port).",
+            "check the cable, the key and the firewall (UDP 1234 and 1235 over IPv6, or swarm.routed-port)."
+            f"{_DEMOTED if view.standing == DEMOTED.name else ''}",
         )  # fmt: skip
-    silent = [peer for peer in unreachable if not is_running(peer)]
+    silent = [peer for peer in unreachable if not peer.is_running]
     if view.unconfirmed_s > 0:
         yield Problem(
             "unconfirmed", WARNING,
             "This node is back from an absence in which a partner may have taken over. It renews leases, and serves "
-            f"new clients when it has reached its partners, or in {_time(view.unconfirmed_s)}. If they have been off "
-            f"all the time, `{END_WAIT}` ends the wait.",
+            f"new clients when it hears its partners, or in {_time(view.unconfirmed_s)}.",
         )  # fmt: skip
     if silent:
-        first = min(silent, key=lambda peer: (peer.phase == states.PEER_STOPPED.name, peer.silent_s))
+        first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
         yield Problem(
             "peer-missing", WARNING,
             f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {_outlook(first, view)}",
@@ -162,17 +164,16 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
 def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
     """Say what the absence of a peer means for clients, and what the operator can do."""
     name = quote(label(peer))
-    if peer.phase == states.PEER_STOPPED.name:
-        kept = f" If it will stay off, `ddhcpctl peer-down {name}` takes over the free addresses that it has kept."
+    if peer.phase == STOPPED.name:
         return (
-            f"{_MEANINGS[peer.phase]} Start it again, or run `ddhcpctl retire {name}` if it will not return."
-            f"{kept if view.is_strict else ''}"
+            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` frees the "
+            f"addresses that it has kept or may renew, and `ddhcpctl retire {name}` also removes it."
         )
     if view.unconfirmed_s > 0:
         return "Known leases are still renewed."
-    if view.has_resigned and view.is_strict:
+    if view.has_resigned:
         return (
-            "This node was stopped before it, so it prolongs no lease from that time, and has few free addresses. "
+            "Known leases are still renewed, but this node handed most free addresses over when it was shut down. "
             f"Start the partner, or run `ddhcpctl peer-down {name}` if it is off and will stay off."
         )
     until = "" if peer.ends_s is None else f" for another {_time(peer.ends_s)}"

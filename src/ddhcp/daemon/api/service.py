@@ -12,7 +12,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
-from .redundancy import END_WAIT, is_running, label, wait_s
+from .redundancy import label, wait_s
 from .rows import mac_text
 from .subnets import Usage
 
@@ -79,7 +79,7 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
     silent = [peer for peer in redundancy.peers if peer.state == "unreachable"]
     if silent and not redundancy.unconfirmed_s:
         names = [label(peer) for peer in silent]
-        if any(map(is_running, silent)):  # it still leases, so it must not be declared down
+        if any(peer.is_running for peer in silent):  # it still leases, so it must not be declared down
             return f"{cause} without {listed(names)}. Repair the server link"
         return (
             f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {names[0]}` if it is off "
@@ -88,7 +88,7 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
     if left_s := wait_s(redundancy):
         return (
             f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. Start the "
-            f"server that has them, or run `{END_WAIT}` if there are none"
+            "server that has them"
         )
     return (
         f"{cause}. They belong to other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl "

@@ -19,7 +19,6 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.evidence import TRIAL_S, Dated, Evidence
 from ..cluster.reports import Answer, SubnetReport
 from .health import MAX_NAMED, WARNING, Problem, counted, listed
-from .redundancy import is_running
 from .subnets import node_name
 
 EVIDENCE_LASTS_S: Final = 86400.0
@@ -190,7 +189,7 @@ class SubnetRedundancy:
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by the reports of one round."""
         node, inspect = self._node, self._node.inspect
-        partners = {peer.address: is_running(peer) for peer in inspect.known_peers(now) if peer.is_partner}
+        partners = {peer.address: peer.is_running for peer in inspect.known_peers(now) if peer.is_partner}
         others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])

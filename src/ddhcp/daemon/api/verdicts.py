@@ -12,7 +12,7 @@ from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
 from ...core.views import ReplicaPeerView
 from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
 from .health import MAX_NAMED
-from .redundancy import is_running, label, labels, wait_s
+from .redundancy import label, labels, wait_s
 from .rows import address_text
 
 
@@ -50,7 +50,7 @@ def _silent_peer(node: Node, arguments: Arguments, now: float) -> ReplicaPeerVie
             f"{label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "
             "`ddhcpctl status` shows it as unreachable", "conflict",
         )  # fmt: skip
-    if is_running(peer):
+    if peer.is_running:
         link = "client" if peer.is_on_client_link else "server"
         raise RequestError(
             f"{label(peer)} is still heard on the {link} link; repair the server link, or stop that node", "conflict"

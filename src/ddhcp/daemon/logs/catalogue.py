@@ -281,7 +281,7 @@ EVENTS: tuple[LogEvent, ...] = (
         name=NAME,
     ),
     _event(
-        "peer-stopped", _I, "A partner has stopped in order. This node serves all clients until it returns.",
+        "peer-stopped", _I, "A partner has stopped cleanly and handed over its free addresses.",
         address=PEER, node_id=NODE_ID, name=NAME,
     ),
     _event(

@@ -28,7 +28,6 @@ class Availability:
         self.connected_since: dict[tuple[int, int], float] = {}
         self.absent_since: dict[int, float] = {}
         self.stopped: set[int] = set()
-        self._unmet: dict[int, set[int]] = {}  # by server: the others that it has not met since it last stopped
         self.changed_at = 0.0
         self._failed_until = -math.inf
         self.has_failing_disk = False
@@ -45,10 +44,6 @@ class Availability:
         self._failed_until = self.failed_until
         if self.is_settled and self.is_all_current:
             self.stopped = {host.number for host in self.hosts if host.is_stopping}
-        for host in self.hosts:
-            is_leaving = host.is_stopping and host.number in self.working_since
-            others = {other.number for other in self.hosts if other is not host}
-            self._unmet[host.number] = others if is_leaving else self._still_unmet(host.number)
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]
@@ -78,16 +73,6 @@ class Availability:
         since = self.working_since.get(number, math.inf)
         return self._engine.now - since >= STARTUP_S
 
-    def is_still_resigned(self, number: int) -> bool:
-        """Return whether a server has resigned, and has yet to meet a partner that is not declared down."""
-        stored = self.hosts[number].disk.node
-        is_missed = bool(self._still_unmet(number).difference(self.declared_down_at))
-        return stored is not None and stored.has_resigned and is_missed
-
-    def _still_unmet(self, number: int) -> set[int]:
-        since = self._engine.now - self.sync_s
-        return {x for x in self._unmet.get(number, ()) if self.connected_since.get((number, x), math.inf) > since}
-
     def is_current(self, number: int) -> bool:
         """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
         return self.hosts[number].release is None
@@ -98,7 +83,7 @@ class Availability:
 
     @property
     def is_all_current(self) -> bool:
-        """Whether no server runs an older release, which knows neither resignation nor belief."""
+        """Whether no server runs an older release, whose rules differ."""
         return all(host.release is None for host in self.hosts)
 
     @property

@@ -25,7 +25,7 @@ class _Grant:
     """A client's latest ACK.
 
     ``known_since`` holds the servers that sent it or have had time to replicate it, ``knew_before`` the same for the
-    earlier ACKs of that address, the first of which came at ``began_at``. ``is_left``: the client has accepted an
+    earlier ACKs of that address. ``is_left``: the client has accepted an
     offer of another address.
     """
 
@@ -36,7 +36,6 @@ class _Grant:
     is_full_length: bool
     known_since: dict[int, float]
     knew_before: set[int]
-    began_at: float
     ignored: int = 0
     is_left: bool = False
 
@@ -62,22 +61,8 @@ class ContinuityChecker:
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
-        is_resigned = any(map(self._is_resigned, self._availability.working_since))
-        is_believed = self._must_be_believed(client, servers) and not is_resigned  # rule 12
-        if is_believed or any(self._must_prolong(number, client) for number in self._responsible(client, servers)):
+        if self._responsible(client, servers) or self._must_be_believed(client, servers):
             self._grants[client.number].ignored += 1
-
-    def _is_resigned(self, server: int) -> bool:
-        """Return whether a server resigned in strict mode, and has not met its partners since."""
-        lan = self._observer.setup.lan
-        is_strict = lan is not None and (lan.is_routed or not lan.has_peer_down_timer)
-        return is_strict and self._availability.is_still_resigned(server)
-
-    def _must_prolong(self, server: int, client: Client) -> bool:
-        """Return False for a dynamic lease from before the return of a server that is still resigned (rule 10)."""
-        grant = self._grants[client.number]
-        is_earlier = grant.began_at < self._availability.working_since[server]
-        return not (is_earlier and self._is_resigned(server)) or self._configurations.is_reserved(server, grant.address)
 
     def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
         """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
@@ -116,14 +101,14 @@ class ContinuityChecker:
                     self._lost(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
                 text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
-                if self._must_prolong(granter, client) and not self._is_interim(client, granter):
+                if not self._is_interim(client, granter):
                     self._observer.violation("I16", text, address=last.address)
         is_full = share >= FULL_LENGTH
         grant = self._grants[client.number] = _Grant(
-            client.address, granter, client.chaddr, client.lease_ends_at, is_full, {granter: now}, set(), now
+            client.address, granter, client.chaddr, client.lease_ends_at, is_full, {granter: now}, set()
         )
         if last is not None and last.address == client.address:
-            grant.knew_before, grant.began_at = {*last.known_since, *last.knew_before}, last.began_at
+            grant.knew_before = {*last.known_since, *last.knew_before}
 
     def _is_interim(self, client: Client, granter: int) -> bool:
         """Return whether a client got the short lease that bridges the claim of its reserved address's block."""

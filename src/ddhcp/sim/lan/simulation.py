@@ -1,37 +1,34 @@
-"""Connect every client to every server, directly or through a relay, and feed the client-side checks."""
+"""Run a LAN, and feed the client-side checks."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...core.effects import SendDhcp, SendDhcp6
-from ...core.events import Dhcp6Received
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
-from ...primitives.identifiers import Address
 from ..addresses import as_text
-from ..client import CLIENT_DELAY_S, Client
+from ..client import Client
 from ..client6 import Client6
 from ..disk import Disk
 from ..fault import Fault
 from ..fault_injector import FaultInjector
 from ..machine import Host
 from ..setup import Setup
-from ..topology import STATIC_MAC
 from ..trace import Sink
-from ..world import Advance, World
+from ..world import Advance
 from .allocation import AllocationChecker
 from .availability import Availability
 from .continuity import ContinuityChecker
 from .health import check_health
+from .site import Site
 
 CLIENT_TIMEOUT_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
 IN_FLIGHT_S = 2.0  # after a client's message, its lease may still be on the way to the replicas
 
 
-class LanSimulation(World):
-    """A run whose setup has a ``lan``. A client's ``host`` is the server whose side it is on when the LAN splits."""
+class LanSimulation(Site):
+    """A run whose setup has a ``lan``, with all checks."""
 
     def __init__(
         self,
@@ -43,23 +40,15 @@ class LanSimulation(World):
         client_numbers: Sequence[int] | None = None,
     ) -> None:
         super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        assert setup.lan is not None
-        self._lan = setup.lan
-        self._servers = self.ddhcp_hosts()
-        self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
         self._availability = Availability(self.engine, self.network, self._servers, setup.sync_s)
         self._continuity = ContinuityChecker(self.observer, self._availability, self.configurations)
         self._allocation = {
             segment: AllocationChecker(self.observer, self._availability, self.configurations, segment)
             for segment in self._lan.segments
         }
-        self._by_address = {
-            segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
-        }
         self._lost_disks: set[int] = set()
         self._crashed: set[int] = set()
         self._asked_at: dict[int, float] = {}  # by client
-        self._link_rng = self.stream("client networks")
 
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
@@ -130,43 +119,6 @@ class LanSimulation(World):
 
     # --- the client networks --------------------------------------------------------------------
 
-    def reaches(self, client: Client, host: Host) -> bool:
-        if client.host is None or host.number in self.unplugged:
-            return False
-        return (client.host.number in self.split_off) == (host.number in self.split_off)
-
-    def _reachable(self, client: Client) -> list[int]:
-        return [host.number for host in self._servers if self.reaches(client, host)]
-
-    def who_has(self, host: Host, address: int) -> bytes | None:
-        if any(address == segment.static_address for segment in self._lan.segments):
-            return STATIC_MAC
-        return super().who_has(host, address) if self._lan.answers_probes else None
-
-    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
-        peer = self._by_address.get(Address(datagram.address))
-        if peer is not None and self._share_client_link(host.number, peer.number) and not self._is_lost():
-            self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
-            self.engine.after(
-                CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
-            )
-        return peer is not None
-
-    def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
-        source = int.from_bytes(host.address, "big")
-        event = Dhcp6Received(datagram.link, datagram.payload, source, datagram.port, True, host.mac)
-        for peer in () if self._lan.is_routed else self._servers:
-            if peer is not host and self._share_client_link(host.number, peer.number) and not self._is_lost():
-                self.observer.trace.log(f"n{host.number} > n{peer.number} DHCPv6 beacon on {datagram.link}")
-                self.engine.after(CLIENT_DELAY_S, peer.receive_dhcp6, event)
-
-    def _share_client_link(self, one: int, other: int) -> bool:
-        return all((one in side) == (other in side) for side in (self.split_off, self.unplugged))
-
-    def _is_lost(self) -> bool:
-        """Draw whether a packet on a client network is lost."""
-        return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
-
     def _note_loss(self, client: Client) -> None:
         """Keep the checks from blaming the servers for a packet that the client network lost."""
         self.observer.trace.log(f"c{client.number} . a packet is lost")
@@ -215,21 +167,6 @@ class LanSimulation(World):
             self._allocation[segment].waiting(client, servers)
             if self.now - client.waiting_since > CLIENT_TIMEOUT_S:
                 self.engine.after(2.0, self._pause_unserved, client)
-
-    def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
-        segment, source = self._segments[client.number], message.ciaddr
-        if destination == c.BROADCAST_ADDRESS and segment.is_relayed:
-            source = message.giaddr = segment.router
-            message.hops = 1
-        data = message.encode()
-        for number in servers:
-            target = segment.server_address(number) if message.giaddr else destination
-            receive = self._servers[number].receive_on
-            self.engine.after(self._delay_s(client), receive, segment.interface, data, source, target)
-
-    def _delay_s(self, client: Client) -> float:
-        """Draw the delay of a client's message to one server, so that any server may be first."""
-        return CLIENT_DELAY_S + (CLIENT_DELAY_S + self._lan.delay_s) * client.rng.random()
 
     def _seeks_another_address(self, client: Client) -> bool:
         """Return whether a client sends DISCOVERs after an edit has forbidden its address, like a new one."""

@@ -8,6 +8,7 @@ from ....primitives.identifiers import Address, ScopeNumber
 from ...authority.authority import Authority
 from ...authority.states import RIVAL_CLAIM
 from ...bindings.eligibility import OFFER, Eligibility
+from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.claim_arbitration import is_late
 from ...safeguards import Safeguard
@@ -27,6 +28,7 @@ class Allocator(Component):
         self,
         state: State,
         authority: Authority,
+        unclaimed: UnclaimedBlocks,
         claimer: BlockClaimer,
         eligibility: Eligibility,
         conflicts: ConflictDetector,
@@ -34,6 +36,7 @@ class Allocator(Component):
     ) -> None:
         super().__init__(state)
         self._authority = authority
+        self._unclaimed = unclaimed
         self._claimer = claimer
         self._eligibility = eligibility
         self._conflicts = conflicts
@@ -87,9 +90,7 @@ class Allocator(Component):
     def is_grantable(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether this node may offer ``address`` to the client now."""
         if address == exchange.policy.reserved:
-            self._authority.open_reserved(address, now)
-        elif now < self._context.absence.waits_until and self.is_valid_for(address, exchange):
-            self._authority.open_for_belief(address, exchange.evidence(address, OFFER), now)
+            self._unclaimed.open_reserved(address, now)
         return self._eligibility.refusal(exchange, address, OFFER, now) is None
 
     def is_valid_for(self, address: Address, exchange: Exchange) -> bool:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from ....primitives.identifiers import Address
-from ...authority.authority import Authority
 from ...bindings.granting import Granting
 from ...bindings.lead_time import Reply
+from ...bindings.lease_time import LeaseTimes
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import OFFERED, Lease
@@ -25,14 +25,14 @@ class LeaseCommitter(Component):
     def __init__(
         self,
         state: State,
-        authority: Authority,
+        lease_times: LeaseTimes,
         granting: Granting,
         allocator: Allocator,
         conflicts: ConflictDetector,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
-        self._authority = authority
+        self._lease_times = lease_times
         self._granting = granting
         self._allocator = allocator
         self._conflicts = conflicts
@@ -60,7 +60,8 @@ class LeaseCommitter(Component):
         if is_rapid and self.commit(exchange, address, lease_s, now, is_rapid=True):
             return
         longest_s = self._granting.longest_s(address, exchange.key, exchange.chaddr, now)
-        self._replies.offer(exchange, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
+        lease_s = self._lease_times.limit_s(address, lease_s, now)
+        self._replies.offer(exchange, address, int(min(lease_s, longest_s)), now)
 
     def send_unheld_offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
         """Send an OFFER that binds nothing here: another node leases the address, or it is 0.0.0.0 (RFC 8925)."""

@@ -7,6 +7,7 @@ import logging
 from ....primitives.identifiers import Address
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
+from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
 from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
@@ -21,10 +22,17 @@ class ReservedOffers(Component):
     """Obtains a reserved address locally, from its owner, or by claiming its block."""
 
     def __init__(
-        self, state: State, authority: Authority, claimer: BlockClaimer, lookup: Lookup, offers: Offers
+        self,
+        state: State,
+        authority: Authority,
+        unclaimed: UnclaimedBlocks,
+        claimer: BlockClaimer,
+        lookup: Lookup,
+        offers: Offers,
     ) -> None:
         super().__init__(state)
         self._authority = authority
+        self._unclaimed = unclaimed
         self._claimer = claimer
         self._lookup = lookup
         self._offers = offers
@@ -32,7 +40,7 @@ class ReservedOffers(Component):
     def offer(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
-        self._authority.open_reserved(address, now)
+        self._unclaimed.open_reserved(address, now)
         if self._authority.state(index, now) is SETTLING or not self._context.can_commit:
             self._offers.wait(exchange, now)
             return True

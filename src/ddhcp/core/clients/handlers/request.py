@@ -8,7 +8,17 @@ from typing import Final
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
-from ...bindings.eligibility import REBINDING, REBOOTING, RENEWING, SELECTING, Eligibility, Occasion, Refusal
+from ...bindings.eligibility import (
+    REBINDING,
+    REBOOTING,
+    RENEWING,
+    SELECTING,
+    Eligibility,
+    Occasion,
+    Refusal,
+    is_renewal,
+)
+from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...state.component import Component, State
 from ...state.internal_events import ClientLocated, RenewalAnswered
 from ..allocation.reservation_moves import ReservationMoves
@@ -26,6 +36,7 @@ class RequestHandler(Component):
         self,
         state: State,
         authority: Authority,
+        unclaimed: UnclaimedBlocks,
         eligibility: Eligibility,
         exchanges: Exchanges,
         moves: ReservationMoves,
@@ -34,6 +45,7 @@ class RequestHandler(Component):
     ) -> None:
         super().__init__(state)
         self._authority = authority
+        self._unclaimed = unclaimed
         self._eligibility = eligibility
         self._exchanges = exchanges
         self._moves = moves
@@ -80,9 +92,9 @@ class RequestHandler(Component):
 
     def _decide(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
-            self._authority.open_reserved(address, now)
-        elif self._context.has_partner and self._leases.plan.scope_at(address) == exchange.scope:
-            self._authority.open_for_belief(address, exchange.evidence(address, occasion), now)
+            self._unclaimed.open_reserved(address, now)
+        elif is_renewal(occasion) and self._context.has_partner and self._eligibility.misfit(exchange, address) is None:
+            self._unclaimed.open_for_belief(address, now)
         refusal = self._eligibility.refusal(exchange, address, occasion, now)
         if refusal is None:
             self._ack_nak.grant(exchange, address, now)

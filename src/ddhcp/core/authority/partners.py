@@ -1,0 +1,240 @@
+"""The state of each partner, and what this node may do without that partner."""
+
+from __future__ import annotations
+
+import enum
+import math
+from typing import Final
+
+from ...primitives.identifiers import NodeIdentity
+from ..config import NEVER
+from ..identity.peer import MISSED_BEACONS, Peer
+from ..records import StoredPeer
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.internal_events import PeerChanged
+from ..state.lease import Lease
+from ..state.replica_sets import ACTIVE, ReplicaSet
+from .standing import Standing
+
+LATE_S: Final = 2.5  # the last messages of a stopping peer may arrive this long after its farewell
+PROTECTION_STEPS: Final = 8  # writes per lease time while a partner that is down is heard
+
+# How far a node serves without its partner. Beacons carry this rank.
+TOGETHER: Final = 0
+AFTER_STOP: Final = 1
+AFTER_DECLARATION: Final = 2
+WITH_NEW_LEASES: Final = 3  # and it has bound addresses since they parted
+
+
+class Reuse(enum.Enum):
+    """Whether a node ends an expired lease alone if its partner cannot have that lease."""
+
+    NO = "when both agree"
+    # In a partition, a client may change sides and be believed there.
+    WITH_TIMER = 'at once; with `"never"`, as any other lease'
+    YES = "at once"
+
+
+class PartnerState:
+    """One row of the table of partner states.
+
+    ``rank``: above ``TOGETHER``, this node grants unreplicated leases at full length, and claims the partner's share of
+    the blocks. ``believes``: a client that renews one of the partner's free addresses gets it.
+    """
+
+    __slots__ = ("believes", "meaning", "name", "rank", "reuse")
+
+    def __init__(self, name: str, meaning: str, rank: int, reuse: Reuse, *, believes: bool) -> None:
+        self.name = name
+        self.meaning = meaning
+        self.rank = rank
+        self.reuse = reuse
+        self.believes = believes
+
+
+NORMAL: Final = PartnerState("normal", "both store every lease", TOGETHER, Reuse.NO, believes=False)
+INTERRUPTED: Final = PartnerState(
+    "interrupted", "the partner cannot be reached, and may still serve", TOGETHER, Reuse.WITH_TIMER, believes=True
+)
+STOPPED: Final = PartnerState(
+    "stopped", "the partner was shut down cleanly, and has handed over", AFTER_STOP, Reuse.YES, believes=False
+)
+DOWN: Final = PartnerState(
+    "partner-down", "the partner was declared down", AFTER_DECLARATION, Reuse.WITH_TIMER, believes=True
+)
+PARTNER_STATES: Final = [NORMAL, INTERRUPTED, STOPPED, DOWN]
+
+
+class Partners(Component):
+    """Derives each partner's row, makes the transitions between rows, and answers what the row decides."""
+
+    def __init__(self, state: State, standing: Standing) -> None:
+        super().__init__(state)
+        self._standing = standing
+        self._bound_at = -math.inf  # when this node last began a binding
+
+    def state(self, peer: Peer) -> PartnerState:
+        """Return the row of a partner or replica."""
+        if peer.is_down:
+            return DOWN
+        if peer.has_handed_over:
+            return STOPPED
+        return INTERRUPTED if peer.is_unreachable or peer.has_failed else NORMAL
+
+    @property
+    def has_timer(self) -> bool:
+        """Whether silence alone declares a peer down, so that a partition may cause a duplicate anyway."""
+        return self._context.down_after_s(0) != NEVER
+
+    def is_heard(self, peer: Peer, now: float) -> bool:
+        """Return whether a peer that cannot be reached shows, on any link, that it runs."""
+        heard_at = peer.heard_at if peer.heard_at > peer.failed_at + LATE_S and not peer.has_left else -math.inf
+        return now - max(heard_at, peer.beacon_at) < MISSED_BEACONS * self._context.config.heartbeat_s
+
+    # --- what this node may do without a partner ----------------------------------------------------
+
+    def is_stopped(self, peer: Peer) -> bool:
+        """Return whether a partner has left its share of the blocks to this node, which has all its records."""
+        return self.state(peer) is STOPPED
+
+    def believes(self, allocator: NodeIdentity | None, now: float) -> bool:
+        """Return whether a client may have got an address from a partner that cannot answer. None stands for any."""
+        for peer in self._peers.partners.values():
+            state = self.state(peer)
+            # After a start, a partner counts as reachable until it has failed to answer.
+            if state is NORMAL and not self._standing.state.is_confirmed:
+                state = INTERRUPTED
+            is_allowed = state.believes and (state is DOWN or self._standing.may_believe)
+            if is_allowed and allocator in (None, peer.address) and not self.is_heard(peer, now):
+                return True
+        return False
+
+    def need_lead_time(self, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether an unreplicated lease must be short, because another node may rely on that for a takeover.
+
+        A partner that is down may return after less than the lead time, and would not know that it was replaced.
+        """
+        if any(self.state(peer).rank == TOGETHER for peer in replicas.peers):
+            return True
+        return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
+
+    def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
+        """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
+        reuse, allocator = self.state(peer).reuse, self._leases.allocator(lease.address)
+        if not peer.partner_address or not peer.is_unreachable or lease.since is None:
+            return False
+        if allocator == peer.address or not replicas.has_live(allocator):
+            return False  # a client was believed
+        if reuse is Reuse.WITH_TIMER:  # the partner may have believed the client until it heard this node
+            return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
+        return reuse is Reuse.YES and lease.since > peer.failed_at
+
+    def renewals_end_at(self, replicas: ReplicaSet) -> float:
+        """Return when the last lease ends that a partner can have renewed after it was declared down."""
+        former = (peer for peer in self._peers.partners.values() if not replicas.has_live(peer.address))
+        return max((peer.protected_until for peer in former), default=-math.inf)
+
+    def keeps_addresses(self, node: NodeIdentity) -> bool:
+        """Return whether a partner keeps its free addresses although another member has removed it from a set."""
+        peer = self._peers.partners.get(node)
+        is_missing = peer is not None and peer.is_unreachable and not peer.is_down
+        return is_missing and not self.has_timer and not self._context.has_node_list
+
+    # --- beacons ----------------------------------------------------------------------------------
+
+    def rank(self, peer: Peer) -> int:
+        """Return how far this node serves without a partner. Takes time for each stored block."""
+        rank = self.state(peer).rank
+        # A partner that is heard in one direction is no longer down, but has yet to learn what it missed.
+        members = (replicas.members.get(peer.address) for replicas in self._replica_sets.all())
+        if rank == AFTER_DECLARATION or any(x and x.lost_at is not None and x.state != ACTIVE for x in members):
+            return WITH_NEW_LEASES if self._bound_at >= peer.failed_at else AFTER_DECLARATION
+        return rank
+
+    def outranks(self, peer: Peer, now: float) -> bool:
+        """Return whether a partner's beacons tell this node to leave new clients to that partner.
+
+        If both have bound addresses without the other, neither knows a free one, and both yield.
+        """
+        if not peer.beacon_rank or not peer.has_beacon(self._context.config.heartbeat_s, now):
+            return False
+        own = self.rank(peer)
+        if own != peer.beacon_rank:
+            return own < peer.beacon_rank
+        return own == WITH_NEW_LEASES or self._context.address < peer.address
+
+    def has_told_rank(self, peer: Peer, now: float) -> bool:
+        """Return whether a partner's beacons show what it has done in this node's absence."""
+        return peer.beacon_rank is not None and peer.has_beacon(self._context.config.heartbeat_s, now)
+
+    def may_have_ended_leases(self, now: float) -> bool:
+        """Return whether a partner that serves new clients has declared this node down."""
+        return any(
+            self.outranks(peer, now) and peer.beacon_rank != AFTER_STOP and self.rank(peer) != WITH_NEW_LEASES
+            for peer in self._peers.partners.values()
+        )
+
+    def note_bound(self, now: float) -> None:
+        """Record that this node has given an address to a new client."""
+        self._bound_at = now
+
+    # --- transitions ------------------------------------------------------------------------------
+
+    def on_handover(self, peer: Peer) -> None:
+        """Count a partner as stopped."""
+        peer.has_handed_over = True
+        self._context.internal_events.append(PeerChanged(peer))
+
+    def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
+        """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
+        peer.is_stopping = is_stopping
+        if peer.has_handed_over and not is_stopping:
+            peer.has_handed_over = False
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def on_acknowledged(self, peer: Peer) -> None:
+        """Forget a peer's beacons, because the server link works in both directions."""
+        peer.beacon_at, peer.beacon_rank = -math.inf, None
+
+    def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool) -> None:
+        """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
+        peer.protected_until, peer.is_unconfirmed = -math.inf, is_unconfirmed
+
+    def on_beacon(self, peer: Peer, rank: int | None, now: float) -> None:
+        """Record that a partner runs. If it was declared down, it renews leases that this node would end alone."""
+        if not peer.has_beacon(self._context.config.heartbeat_s, now):
+            peer.beacons_since = now
+        peer.beacon_at, peer.beacon_rank = now, rank
+        lease_s = with_margin_s(self._context.longest_term_s) + MISSED_BEACONS * self._context.config.heartbeat_s
+        if peer.protected_until < now + lease_s and self.rank(peer) >= AFTER_DECLARATION:
+            peer.protected_until = now + lease_s * (1 + 1 / PROTECTION_STEPS)
+            if peer.is_down and now < peer.gone_at:
+                peer.gone_at = peer.protected_until
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def declare_down(self, peer: Peer, off_since: float, now: float) -> None:
+        """Count a peer as down until its next message, and work out when its last unknown lease ends."""
+        config, longest_s = self._context.config, self._context.longest_term_s
+        # A partner counts this node among the replicas of all its blocks, so its unknown leases are short.
+        is_short = bool(peer.partner_address) and len(self._peers.partners) <= config.replicas
+        peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
+        if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
+            peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
+        peer.has_handed_over = False
+        self._context.internal_events.append(PeerChanged(peer))
+
+    def end_waits(self, now: float) -> None:
+        """Stop allowing for unknown leases of the peers that are down."""
+        for peer in self._peers:
+            if peer.is_down and max(peer.gone_at, peer.protected_until) > now:
+                peer.gone_at, peer.protected_until = min(peer.gone_at, now), -math.inf
+                self._context.internal_events.append(PeerChanged(peer))
+
+    def restore(self, peer: Peer, row: StoredPeer) -> None:
+        """Load a peer's state from the store. Version 0.4 stored a stopped partner as down."""
+        peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
+        peer.has_handed_over = row.has_resigned
+        if row.is_down and not row.has_resigned:
+            peer.gone_at = row.known_until

@@ -1,0 +1,136 @@
+"""This node's standing with its partners: whether they may have carried on without it."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import Final
+
+from ..errors import require
+from ..records import StoredNode
+from ..state.component import Component, State
+
+
+class StandingState:
+    """One row of the table of standings.
+
+    ``allocates``: the node gives its free addresses to new clients. ``is_confirmed``: no partner can have granted a
+    full-length lease that the node does not know, or taken its addresses.
+    """
+
+    __slots__ = ("allocates", "ends", "is_confirmed", "meaning", "name")
+
+    def __init__(self, name: str, meaning: str, ends: str, *, allocates: bool, is_confirmed: bool) -> None:
+        self.name = name
+        self.meaning = meaning
+        self.ends = ends
+        self.allocates = allocates
+        self.is_confirmed = is_confirmed
+
+
+CURRENT: Final = StandingState(
+    "current", "the node has synchronised with its partners since its last absence", "", allocates=True,
+    is_confirmed=True,
+)  # fmt: skip
+WAITING: Final = StandingState(
+    "waiting", "the node is back from an absence in which it may have been declared down",
+    "any contact with its partners, or 110 seconds", allocates=False, is_confirmed=False,
+)  # fmt: skip
+ALONE: Final = StandingState(
+    "alone", "the node is back from an absence or a clean stop, and has not synchronised",
+    "synchronisation, or a lease time after the partners are declared down", allocates=True, is_confirmed=False,
+)  # fmt: skip
+DEMOTED: Final = StandingState(
+    "demoted", "a partner that the node hears, but cannot synchronise with, serves without it",
+    "synchronisation, or the partner's silence", allocates=False, is_confirmed=False,
+)  # fmt: skip
+STANDINGS: Final = [CURRENT, WAITING, ALONE, DEMOTED]
+
+
+class Standing(Component):
+    """The state machine of the table above. ``failover/absences.py`` decides when a transition is due."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.state = CURRENT
+        self.ends_at = math.inf  # finite just while WAITING
+        self.unconfirmed_at = -math.inf  # a synchronisation counts if it is later
+        self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
+        self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed
+
+    # --- what the standing allows -----------------------------------------------------------------
+
+    @property
+    def may_claim(self) -> bool:
+        """Whether this node may claim free blocks. Partners that serve without it claim its share unasked."""
+        return self.state.allocates and not self._has_handed_over and not self._context.is_muted
+
+    @property
+    def may_believe(self) -> bool:
+        """Whether this node may believe a silent partner's clients, which a partner it has handed over to rules out."""
+        return not self._has_handed_over
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether a partner may have ended this node's bindings, and is expected to tell."""
+        return not self.state.allocates
+
+    @property
+    def waits_until(self) -> float:
+        """When this node stops waiting for its partners to boot; minus infinity if it does not wait."""
+        return self.ends_at if self.state is WAITING else -math.inf
+
+    @property
+    def is_back_from_stop(self) -> bool:
+        """Whether this node has handed over at a clean stop, and is not confirmed yet."""
+        return self._has_handed_over
+
+    def absent_s(self, now: float) -> float:
+        """Return for how long this node was off before its start, infinity if the store cannot tell."""
+        return math.inf if self._alive_at is None else now - self._alive_at
+
+    # --- transitions ------------------------------------------------------------------------------
+
+    def become_current(self, now: float) -> None:
+        """Trust this node's tables."""
+        self._enter(CURRENT, now)
+        self._has_handed_over = False
+
+    def wait(self, until: float, now: float) -> None:
+        """Hold new clients back until the partners have had the time to boot too. A restart begins the wait anew."""
+        self._enter(WAITING, now, until)
+        self.unconfirmed_at, self._alive_at = now, None
+
+    def serve_alone(self, now: float) -> None:
+        """Allocate this node's own free addresses, although the partners have not confirmed its tables."""
+        self._enter(ALONE, now)
+
+    def demote(self, now: float) -> None:
+        """Leave new clients to a partner that serves without this node."""
+        self._enter(DEMOTED, now)
+        self.unconfirmed_at, self._alive_at = now, None
+
+    def hand_over(self) -> None:
+        """Promise, at a clean stop, to claim no block and believe no client until this node is confirmed again."""
+        require(self._context.stopping, "a node hands over only when it stops")
+        self._has_handed_over = True
+
+    def _enter(self, state: StandingState, now: float, until: float = math.inf) -> None:
+        if self.state.is_confirmed and not state.is_confirmed:
+            self.unconfirmed_at = now
+        self.state, self.ends_at = state, until
+
+    # --- the store --------------------------------------------------------------------------------
+
+    def restore(self, node: StoredNode) -> None:
+        """Load what the store knows about this node's last run."""
+        self._alive_at, self._has_handed_over = node.alive_at, node.has_resigned
+
+    def note_alive(self, now: float) -> None:
+        """Record that this node runs. Partners may take an unconfirmed node for absent, so its runs do not count."""
+        if self.state.is_confirmed:
+            self._alive_at = now
+
+    def stored(self, node: StoredNode) -> StoredNode:
+        """Add what must outlast a restart to this node's row."""
+        return replace(node, alive_at=self._alive_at, has_resigned=self._has_handed_over)

@@ -1,0 +1,62 @@
+"""Store a block that no reachable node serves, for a reserved address or for a client that is believed."""
+
+from __future__ import annotations
+
+from ...primitives.identifiers import NO_PEER, Address, BlockIndex
+from ..authority.authority import Authority
+from ..authority.partners import Partners
+from ..authority.standing import Standing
+from ..identity.peer import Peer
+from ..membership.startup_learning import Learning
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from .lease_time import LeaseTimes
+
+
+class UnclaimedBlocks(Component):
+    """Opens replica sets in which no node allocates, so that single leases can be granted without a claim."""
+
+    def __init__(
+        self, state: State, standing: Standing, partners: Partners, authority: Authority, learning: Learning,
+        lease_times: LeaseTimes,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._standing = standing
+        self._partners = partners
+        self._authority = authority
+        self._learning = learning
+        self._lease_times = lease_times
+
+    def open_reserved(self, address: Address, now: float) -> None:
+        """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
+        index = self._context.pool.index_of(address)
+        if self._is_unserved(index, now) and self._authority.is_reserved_everywhere(address, None):
+            owner = self._authority.owner_address(index)
+            self._open(index, [peer for peer in self._peers.partners.values() if peer.address == owner])
+
+    def open_for_belief(self, address: Address, now: float) -> None:
+        """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed."""
+        index = self._context.pool.index_of(address)
+        if self._leases.has_block(index) or not self._authority.may_believe(address):
+            return
+        if self._is_unserved(index, now) and self._partners.believes(self._authority.owner_address(index), now):
+            self._open(index, [peer for peer in self._peers.partners.values() if not peer.is_down])
+
+    def _is_unserved(self, index: BlockIndex, now: float) -> bool:
+        if self._leases.has_block(index) or self._lease_times.is_capped(index, now):
+            return False
+        if self._learning.is_running and self._standing.state.is_confirmed:
+            return False
+        block, partner = (
+            self._table.get(index),
+            self._peers.partners.get(self._authority.owner_address(index) or NO_PEER),
+        )
+        is_unclaimed = block is None or (
+            block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
+        )
+        return is_unclaimed or (partner is not None and partner.is_unreachable)
+
+    def _open(self, index: BlockIndex, members: list[Peer]) -> None:
+        replicas = self._replica_sets.create(index)
+        for peer in members:
+            self._replica_sets.join(replicas, peer.address)

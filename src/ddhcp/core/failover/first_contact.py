@@ -1,0 +1,73 @@
+"""Look for other servers before answering the first client after a silence.
+
+A carrier does not show that a link passes packets. A switch port forwards only after 30 s, or the node is unplugged for
+days. Meanwhile its partners carry on, or it is a clone of one. Then it hears a client before it hears any of them.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import Final
+
+from ..membership.discovery import PeerDiscovery
+from ..membership.failure_detection import FailureDetector
+from ..membership.startup_learning import LISTENED_S
+from ..ownership.ownership import Ownership
+from ..state.component import Component, State
+from ..state.internal_events import Continuation
+
+PARTNERS_S: Final = 1.0  # for partners to answer and begin to synchronise
+STRANGERS_S: Final = 0.1  # for any node on a LAN to answer a HELLO
+MAX_HELD: Final = 4096  # messages; the clients of further ones retransmit
+
+
+class FirstContact(Component):
+    """Holds client messages back for the moment in which other servers can answer."""
+
+    def __init__(self, state: State, discovery: PeerDiscovery, detector: FailureDetector, ownership: Ownership) -> None:
+        super().__init__(state)
+        self._discovery = discovery
+        self._detector = detector
+        self._ownership = ownership
+        self._until = math.inf  # finite while messages are held back
+        self._was_alone = False
+        self._held: list[Continuation] = []
+
+    def admits_client(self, now: float) -> bool:
+        """Note a client's message. Returns False if the caller must :meth:`hold` it."""
+        context, absence = self._context, self._context.absence
+        heard_at, absence.client_heard_at = absence.client_heard_at, now
+        if now - heard_at > context.config.lead_time_s and context.link_up:  # no takeover is quicker
+            self._look(now, is_first=heard_at == -math.inf)
+        return self._until == math.inf
+
+    def _look(self, now: float, *, is_first: bool) -> None:
+        partners, heartbeat_s = self._peers.partners.values(), self._context.config.heartbeat_s
+        self._was_alone = is_first and not self._peers and self._ownership.has_learned
+        if self._was_alone or (partners and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)):
+            self._until = now + (STRANGERS_S if self._was_alone else PARTNERS_S)
+            self._discovery.discover_peers(now)
+            self._detector.send_beacons()
+
+    def hold(self, handle: Callable[[float], None]) -> None:
+        """Have a client's message handled when the other servers have had the time to answer."""
+        if len(self._held) < MAX_HELD:
+            self._held.append(Continuation(handle))
+        else:
+            self._context.count("dhcp.drop.looking-for-partners")
+
+    def deadline(self) -> float:
+        """Return when to handle the messages that are held back, infinity if there are none."""
+        return self._until
+
+    def run(self, now: float) -> None:
+        """Release the messages. A node that was wrong to think itself alone first learns the others' claims."""
+        if now < self._until:
+            return
+        if self._was_alone and self._peers:
+            self._was_alone, self._until = False, now + LISTENED_S
+            self._ownership.link_up(now)
+            return
+        self._context.internal_events += self._held
+        self._held, self._until = [], math.inf

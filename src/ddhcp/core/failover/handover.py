@@ -1,0 +1,56 @@
+"""A clean stop (rule 10): the node hands its free addresses and its share of the blocks over to its partners."""
+
+from __future__ import annotations
+
+from ..authority.partners import Partners
+from ..authority.standing import Standing
+from ..bindings.record_publisher import Publisher
+from ..compat.capabilities import takes_handovers
+from ..identity.peer import Peer
+from ..replication.lease_sync import Channels
+from ..state.component import Component, State
+from .address_balancing import AddressBalancer
+
+
+class Handover(Component):
+    """The stopping side of a handover. Its leases stay as they are, so it can renew them when it returns."""
+
+    def __init__(
+        self, state: State, standing: Standing, partners: Partners, channels: Channels, publisher: Publisher,
+        balancer: AddressBalancer,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._standing = standing
+        self._partners = partners
+        self._channels = channels
+        self._publisher = publisher
+        self._balancer = balancer
+
+    def _heirs(self) -> list[Peer]:
+        """Return the running nodes that replicate with this one, if all are partners that can hear a handover.
+
+        Of two nodes that stop together, at least one sees the other stop: neither would claim a block otherwise.
+        """
+        watched = [x.peer for x in self._channels.all() if self._channels.is_watched(x.peer)]
+        peers = [x for x in watched if not x.is_down and not self._partners.is_stopped(x)]
+        are_able = all(x.partner_address and not x.is_unreachable and not x.is_stopping for x in peers)
+        return peers if are_able and self._context.can_commit and not self._context.config.has_registry else []
+
+    def begin(self, now: float) -> None:
+        """Give the partners what they need to serve alone, at the start of a shutdown."""
+        if heirs := self._heirs():
+            # A partner that has just died or fallen silent must be noticed, or this node would wait for it on return.
+            self._replica_sets.resend_all()
+            self._publisher.report_expiries(now)
+            self._balancer.hand_over(heirs, now)
+
+    def complete(self) -> bool:
+        """Hand over at the end of a shutdown if the partners have acknowledged everything. Returns whether it did."""
+        heirs = self._heirs()
+        is_stored = self._channels.is_idle() and all(
+            self._channels.has_compared(peer, self._context.stopping_since) for peer in heirs
+        )
+        if heirs and is_stored and all(map(takes_handovers, heirs)):
+            self._standing.hand_over()
+            return True
+        return False

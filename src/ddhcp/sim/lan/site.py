@@ -1,0 +1,93 @@
+"""Connect every client to every server, directly or through a relay."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...core.effects import SendDhcp, SendDhcp6
+from ...core.events import Dhcp6Received
+from ...dhcp import Message
+from ...dhcp import constants as c
+from ...primitives.identifiers import Address
+from ..client import CLIENT_DELAY_S, Client
+from ..fault import Fault
+from ..machine import Host
+from ..setup import Setup
+from ..topology import STATIC_MAC
+from ..trace import Sink
+from ..world import World
+
+
+class Site(World):
+    """The client networks of a LAN. A client's ``host`` is the server whose side it is on when the LAN splits."""
+
+    def __init__(
+        self,
+        setup: Setup,
+        seed: int = 0,
+        *,
+        trace: Sink | None = None,
+        faults: Sequence[Fault] | None = None,
+        client_numbers: Sequence[int] | None = None,
+    ) -> None:
+        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
+        assert setup.lan is not None
+        self._lan = setup.lan
+        self._servers = self.ddhcp_hosts()
+        self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
+        self._by_address = {
+            segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
+        }
+        self._link_rng = self.stream("client networks")
+
+    def reaches(self, client: Client, host: Host) -> bool:
+        if client.host is None or host.number in self.unplugged:
+            return False
+        return (client.host.number in self.split_off) == (host.number in self.split_off)
+
+    def _reachable(self, client: Client) -> list[int]:
+        return [host.number for host in self._servers if self.reaches(client, host)]
+
+    def who_has(self, host: Host, address: int) -> bytes | None:
+        if any(address == segment.static_address for segment in self._lan.segments):
+            return STATIC_MAC
+        return super().who_has(host, address) if self._lan.answers_probes else None
+
+    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
+        peer = self._by_address.get(Address(datagram.address))
+        if peer is not None and self._share_client_link(host.number, peer.number) and not self._is_lost():
+            self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
+            self.engine.after(
+                CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
+            )
+        return peer is not None
+
+    def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
+        source = int.from_bytes(host.address, "big")
+        event = Dhcp6Received(datagram.link, datagram.payload, source, datagram.port, True, host.mac)
+        for peer in () if self._lan.is_routed else self._servers:
+            if peer is not host and self._share_client_link(host.number, peer.number) and not self._is_lost():
+                self.observer.trace.log(f"n{host.number} > n{peer.number} DHCPv6 beacon on {datagram.link}")
+                self.engine.after(CLIENT_DELAY_S, peer.receive_dhcp6, event)
+
+    def _share_client_link(self, one: int, other: int) -> bool:
+        return all((one in side) == (other in side) for side in (self.split_off, self.unplugged))
+
+    def _is_lost(self) -> bool:
+        """Draw whether a packet on a client network is lost."""
+        return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
+
+    def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
+        segment, source = self._segments[client.number], message.ciaddr
+        if destination == c.BROADCAST_ADDRESS and segment.is_relayed:
+            source = message.giaddr = segment.router
+            message.hops = 1
+        data = message.encode()
+        for number in servers:
+            target = segment.server_address(number) if message.giaddr else destination
+            receive = self._servers[number].receive_on
+            self.engine.after(self._delay_s(client), receive, segment.interface, data, source, target)
+
+    def _delay_s(self, client: Client) -> float:
+        """Draw the delay of a client's message to one server, so that any server may be first."""
+        return CLIENT_DELAY_S + (CLIENT_DELAY_S + self._lan.delay_s) * client.rng.random()

@@ -1,0 +1,158 @@
+"""The three promises of two-servers.md, in sequences that real pairs have met."""
+
+from __future__ import annotations
+
+import pytest
+from test_recovery import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
+
+from ddhcp.core import events as e
+from ddhcp.core.config import NEVER
+from ddhcp.core.policy import Policy, Reservation
+from support.virtual_lan import mac
+from support.watched_lan import WatchedLan
+
+pytestmark = pytest.mark.parametrize(("a", "mode"), [(0, None), (1, None), (0, NEVER), (1, NEVER)])
+
+
+@pytest.fixture
+def lan(mode, request):
+    """Return a pair, or three servers if the test's name says so. No test may end with a duplicate."""
+    servers = 3 if "three" in request.node.name else 2
+    made = WatchedLan(servers, pool=POOL, lease_time_s=LONG_S, peer_down_after_s=mode, heartbeat_s=20)
+    yield made
+    assert not made.duplicates
+
+
+def standing(lan, number):
+    return lan.nodes[number].inspect.redundancy(lan.now).standing
+
+
+def visit(lan, rounds, count, at=None):
+    """Let visitors come in rounds that are a lead time apart; returns how many were served in each."""
+    served = []
+    for _ in range(rounds):
+        served.append(len(lan.arrive(count, at)))
+        lan.run_for(1.05 * LEAD_S)
+    return served
+
+
+def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves(lan, a):
+    staying = lan.arrive(10, at=a)
+    lan.stop(a)
+    lan.partition()
+    lan.start(a)
+    assert len(lan.arrive(KEPT, at=a)) == KEPT
+    assert lan.keep_renewing(staying, 1.2 * LONG_S, at=a) == {LONG_S}
+
+
+@pytest.mark.parametrize("off_s", [1, 2 * LEAD_S])
+def test_both_stop_at_once_and_return_without_their_sync_link(lan, a, off_s):
+    staying = lan.arrive(10)
+    lan.feed(a, e.Stop())
+    lan.stop(1 - a)
+    lan.run_for(off_s)
+    lan.partition(splits_lan=False)
+    lan.start(0, 1)
+    assert lan.renew(staying) == {LONG_S}
+    assert len(lan.arrive(SIZE)) >= SIZE - 10 - KEPT
+
+
+def test_a_server_that_was_declared_down_returns_without_its_sync_link(lan, a):
+    staying = lan.arrive(10, at=a)
+    take_over(lan, a, 1 - a)
+    assert len(lan.arrive(40)) == 40
+    lan.partition(splits_lan=False)
+    lan.start(a)
+    assert (standing(lan, a), lan.phases(1 - a)) == ("demoted", ["interrupted"])
+    for _ in range(3):  # the other would have ended these leases after one lease time
+        assert lan.renew_by_unicast(staying, a) == {LONG_S}
+        assert not lan.arrive(1, at=a)
+        assert lan.arrive(SIZE)
+        lan.run_for(0.6 * LONG_S)
+    lan.partition(False)
+    notice(lan)
+    assert [standing(lan, number) for number in (0, 1)] == ["current", "current"]
+    assert lan.renew(staying, at=1 - a) == {LONG_S}
+
+
+def test_a_server_that_hears_an_interrupted_partner_does_not_wait(lan, a):
+    lan.kill(a)
+    lan.run_for(2 * LEAD_S)
+    lan.partition(splits_lan=False)
+    lan.start(a)
+    assert (waits(lan, a), len(lan.arrive(5, at=a))) == (0, 5)
+
+
+@pytest.mark.parametrize("had_clients", [False, True])
+def test_two_that_have_declared_each_other_down_meet_on_the_client_link(lan, a, had_clients):
+    staying = lan.arrive(6)
+    lan.partition()
+    notice(lan)
+    lan.declare_down(a, at=1 - a)
+    lan.declare_down(1 - a, at=a)
+    assert len(lan.arrive(3, at=1 - a)) == 3
+    assert not had_clients or lan.arrive(1, at=a)
+    lan.run_for(LEAD_S + 30)
+    lan.partition(splits_lan=False)
+    notice(lan)
+    assert (standing(lan, a), standing(lan, 1 - a)) == ("demoted", "demoted" if had_clients else "current")
+    assert bool(lan.arrive(SIZE)) != had_clients
+    assert lan.reboot(staying) == {LONG_S}
+
+
+def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
+    lan.arrive(6)
+    lan.stop(a)
+    later = lan.arrive(30)
+    assert {lan.granted[client] for client in later} == {LONG_S}
+    lan.stopped.add(1 - a)
+    lan.start(a)
+    lan.declare_down(1 - a, at=a)
+    lan.run_for(2 * LEAD_S)
+    assert len(lan.arrive(SIZE)) == KEPT
+    assert LONG_S / 2 < waits(lan, a) < LONG_S
+    lan.run_for(LONG_S)
+    assert fills_the_range(lan, 0)
+
+
+def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresses(lan, a):
+    lan.arrive(6)
+    lan.stop(a)
+    free = [address for address in range(POOL.prefix + 1, POOL.prefix + SIZE, 3) if address not in lan.held.values()]
+    hosts = dict(enumerate(free, 1000))
+    lan.edit(Policy(reservations=tuple(Reservation((mac(x),), address=y) for x, y in hosts.items())), at=1 - a)
+    assert {client: lan.boot(client) and lan.held[client] for client in hosts} == hosts
+    lan.partition(splits_lan=False)
+    lan.start(a)
+    assert not lan.arrive(1, at=a)
+
+
+@pytest.mark.parametrize("is_heard", [False, True], ids=["dead", "sync link cut"])
+def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
+    lan.arrive(6)
+    if is_heard:
+        lan.partition(splits_lan=False)
+    else:
+        lan.stopped.add(a)
+    lan.run_for(60)
+    served = visit(lan, 5, 15, at=1 - a)
+    assert served[0] == 15
+    assert served[-1] == (0 if mode == NEVER else 15)  # with "never", a client may have changed sides
+
+
+def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
+    lan.arrive(6)
+    lan.stop(a)
+    for _ in range(2):
+        assert len(lan.arrive(40)) == 40
+        lan.run_for(1.03 * LONG_S)
+
+
+def test_a_server_that_cannot_tell_how_long_it_was_off_waits_for_its_partner(lan, a):
+    staying = lan.arrive(6)
+    lan.stopped.update((0, 1))
+    lan.forget_absence(a)
+    lan.start(a)
+    assert (standing(lan, a), lan.renew(staying), lan.arrive(1)) == ("waiting", {LONG_S}, [])
+    lan.declare_down(1 - a, at=a)
+    assert lan.arrive(1)
