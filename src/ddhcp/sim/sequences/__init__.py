@@ -1,0 +1,1 @@
+"""Play every sequence of events to failover partners, and judge each by the three promises of the manual."""

@@ -1,0 +1,208 @@
+"""The events that can happen to partners, and the ending that every sequence gets."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+
+from ...core.events import DeclarePeerDown, RetirePeer
+from ...core.views import ReplicaPeerView
+from ..addresses import as_text
+from ..disk import Disk
+from ..host import DdhcpHost
+from .stage import ANSWERED_S, LEAD_S, LEASE_S, MAX_HOSTS, NOTICED_S, RANGES, Stage
+
+BLOCKED_S = 40.0  # spanning tree
+CLOCK_SET_AFTER_S = 20.0
+BOOT_WAIT_S = 115.0  # for a partner, with a margin
+# Visitors fill the range before and after each takeover. The sum outlasts the timer and the waits after it.
+LONG_TIME_S = (LEAD_S + BOOT_WAIT_S, 2.1 * LEASE_S, 2.4 * LEASE_S)
+
+Event = Callable[[], None]
+
+
+def possible(stage: Stage) -> dict[str, Event]:
+    """Return the events that can happen next, by name."""
+    return dict([*_of_servers(stage), *_of_links(stage), *_of_operator(stage), ("time", partial(_pass_time, stage))])
+
+
+def play(stage: Stage, name: str) -> None:
+    """Let an event happen, give the servers time to notice, and let the clients act. Raises ValueError."""
+    event = possible(stage).get(name)
+    if event is None:
+        raise ValueError(f"{name!r} cannot happen now; these can: {', '.join(possible(stage))}")
+    stage.observer.trace.log(f"### {name}")
+    event()
+    stage.connectivity_changed()
+    stage.run_for(NOTICED_S)
+    stage.exercise()
+
+
+# --- servers ----------------------------------------------------------------------------------------
+
+
+def _of_servers(stage: Stage) -> Iterator[tuple[str, Event]]:
+    for host in stage.servers:
+        n = host.number
+        if host.is_up:
+            yield f"stop{n}", partial(_stop, stage, [host])
+            yield f"crash{n}", partial(_crash, stage, host)
+            continue
+        yield f"start{n}", host.start
+        yield f"start-blocked{n}", partial(_start_blocked, stage, host)
+        yield f"start-behind{n}", partial(_start_behind, stage, host)
+        yield f"lose-disk{n}", partial(_replace_disk, stage, host, None)
+        yield f"clone{n}", partial(_replace_disk, stage, host, stage.servers[n - 1])
+    if len(stage.running()) > 1:
+        yield "stop-all", partial(_stop, stage, stage.running())
+
+
+def _stop(stage: Stage, hosts: list[DdhcpHost]) -> None:
+    for host in hosts:
+        stage.off_since[host.number] = stage.now
+        host.stop()
+
+
+def _crash(stage: Stage, host: DdhcpHost) -> None:
+    stage.off_since[host.number] = stage.now
+    host.crash()
+
+
+def _start_blocked(stage: Stage, host: DdhcpHost) -> None:
+    """Start a server whose ports pass nothing at first. Visitors are waiting when they open."""
+    stage.unplugged = frozenset((host.number,))
+    host.start()
+    stage.run_for(BLOCKED_S)
+    stage.unplugged = frozenset()
+    stage.connectivity_changed()
+    stage.exercise()
+
+
+def _start_behind(stage: Stage, host: DdhcpHost) -> None:
+    """Start a server whose clock shows the time at which it went off, until it is set."""
+    off_s = stage.now - stage.off_since[host.number]
+    host.set_clock_behind(off_s)
+    host.start()
+    stage.engine.after(CLOCK_SET_AFTER_S, host.step_wall_clock, off_s)
+
+
+def _replace_disk(stage: Stage, host: DdhcpHost, original: DdhcpHost | None) -> None:
+    """Give a server that is off an empty disk, or make it a clone of another."""
+    host.disk = Disk() if original is None else original.disk.copy()
+    stage.judge.disk_lost(host.number)
+    stage.foreign_disks.add(host.number)
+    stage.are_disks_intact = False
+    if original is not None:
+        host.copy_clock(original)
+        host.change_mac()
+        stage.configure(host, stage.version_at[original.number])
+
+
+# --- links and time ---------------------------------------------------------------------------------
+
+
+def _of_links(stage: Stage) -> Iterator[tuple[str, Event]]:
+    for link in stage.links:
+        if link in stage.cuts:
+            yield f"repair-{link}", partial(stage.cuts.remove, link)
+        else:
+            yield f"cut-{link}", partial(stage.cuts.add, link)
+
+
+def _pass_time(stage: Stage) -> None:
+    """Let several lease times pass, after which no wait may be left."""
+    served = 0
+    for seconds in LONG_TIME_S:
+        for _ in range(parts := math.ceil(seconds / LEAD_S)):
+            stage.run_for(seconds / parts)
+            stage.look_at_status()
+        served = stage.fill()
+    views = [stage.status(host) for host in stage.running()]
+    if any(max(view.recovering_s, view.unconfirmed_s) > 0 for view in views):
+        stage.judge.waits("a server still waits after more than four lease times")
+    # A partner that is missing and not down is a reason for which the status names a command or a repair.
+    has_reason = any(peer.state == "unreachable" or peer.ends_s for view in views for peer in view.peers)
+    if views and not served and not has_reason:
+        stage.judge.waits("no new client is served, and no status says why")
+
+
+# --- the operator -----------------------------------------------------------------------------------
+
+
+def _of_operator(stage: Stage) -> Iterator[tuple[str, Event]]:
+    """Yield the commands that some server accepts. They are named after the server on which they are run."""
+    for host in stage.running():
+        missing = [peer for peer in stage.status(host).peers if not peer.is_running]
+        if live := [peer for peer in missing if peer.state != "down"]:
+            yield f"peer-down@{host.number}", partial(_give_verdict, stage, host, live[0], DeclarePeerDown)
+        if missing:
+            yield f"retire@{host.number}", partial(_give_verdict, stage, host, missing[0], RetirePeer)
+    for host in stage.running()[:1]:
+        if len(stage.versions[-1].reservations) < MAX_HOSTS:
+            yield "reserve", partial(_reserve, stage, host)
+        yield "move-range", partial(_move_range, stage, host)
+
+
+def _give_verdict(
+    stage: Stage, host: DdhcpHost, peer: ReplicaPeerView, command: type[DeclarePeerDown | RetirePeer]
+) -> None:
+    host.feed(command(peer.address))
+    stage.judge.misled.update(other.number for other in stage.servers if other.identity == peer.address)
+
+
+def _reserve(stage: Stage, host: DdhcpHost) -> None:
+    """Reserve an address that no client has had. Its host gets it if every partner is normal or stopped."""
+    segment = stage.versions[-1]
+    device = stage.reserved_hosts[len(segment.reservations)]
+    unused = sorted(segment.open_addresses().difference(stage.had_lease))
+    address = unused[len(unused) // 2] if unused else RANGES[-1].stop + len(segment.reservations)
+    views = stage.status(host)
+    phases = {peer.phase for peer in views.peers}
+    if "stopped" in phases:
+        stage.judge.misled.update(other.number for other in stage.servers if not other.is_up)
+    _edit(stage, host, reservations=(*segment.reservations, (device.number, address)))
+    stage.run_for(NOTICED_S)
+    device.join(host)
+    stage.run_for(2 * ANSWERED_S)
+    device.go_off()
+    is_owed = phases <= {"normal", "stopped"} and views.standing == "current" and not stage.judge.is_blind
+    if is_owed and device.address != address:
+        stage.judge.waits(f"a host does not get its reserved address {as_text(address)}")
+
+
+def _move_range(stage: Stage, host: DdhcpHost) -> None:
+    _edit(stage, host, addresses=RANGES[stage.versions[-1].addresses == RANGES[0]])
+
+
+def _edit(stage: Stage, host: DdhcpHost, **changes: object) -> None:
+    stage.versions.append(replace(stage.versions[-1], **changes))  # type: ignore[arg-type]
+    stage.configure(host, len(stage.versions) - 1)
+    stage.connectivity_changed()
+
+
+# --- the ending -------------------------------------------------------------------------------------
+
+
+def finish(stage: Stage) -> None:
+    """Fill the range after the short waits. Then repair everything: the servers must become partners again."""
+    stage.observer.trace.log("### the ending")
+    stage.run_for(BOOT_WAIT_S)
+    stage.fill()
+    stage.observer.trace.log("### everything is repaired")
+    stage.cuts.clear()
+    stage.connectivity_changed()
+    for host in stage.servers:
+        host.start()
+    stage.run_for(NOTICED_S)
+    stage.exercise()
+    stage.fill()
+    for host in stage.servers:
+        view = stage.status(host)
+        up = [peer for peer in view.peers if peer.state == "up"]
+        if len(up) != len(stage.servers) - 1:
+            stage.judge.waits(f"n{host.number} has {len(up)} partners, although everything is repaired")
+        elif stage.are_disks_intact and (view.standing != "current" or any(x.phase != "normal" for x in view.peers)):
+            stage.judge.waits(f"n{host.number} still waits, although all have synchronised their intact disks")
+        host.check_invariants()

@@ -1,0 +1,85 @@
+"""Hold partners to their promises, knowing only the events, the replies to clients, and the status."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from ..addresses import as_text
+from ..observer import Observer
+
+
+@dataclass(slots=True)
+class Promise:
+    """A lease as its client knows it. ``stored_by``: the servers that acknowledged it, or said that they had all."""
+
+    chaddr: bytes
+    until: float
+    stored_by: set[int]
+
+
+class Judge:
+    """Records leases, and reports the broken promises P1 (renewal), P2 (duplicates) and P3 (waits).
+
+    ``misled``: the servers that lack something which only a partner can tell them. They were declared down, have lost
+    their disk, or were stopped when an address was reserved. ``excused``: how much harm no protocol could have avoided.
+    """
+
+    def __init__(self, observer: Observer) -> None:
+        self._observer = observer
+        self.leases: dict[int, Promise] = {}  # by address
+        self.misled: set[int] = set()
+        self.excused = 0
+        self.is_blind = False
+
+    def note_blind(self) -> None:
+        """Apply the one excuse: a misled server has answered a client without hearing a partner.
+
+        To such a server, the situation looks the same as one in which it is the only server left, and has to answer.
+        The leases that it grants then, and those that run then, may be duplicated.
+        """
+        self.is_blind = True
+
+    def acknowledged(self, address: int, chaddr: bytes, until: float, servers: set[int]) -> None:
+        """Record an ACK, and check that no other client holds the address."""
+        held = self.leases.get(address)
+        if held is not None and held.until > self._observer.engine.now:
+            if held.chaddr == chaddr:
+                held.until, held.stored_by = until, servers if until > held.until else servers | held.stored_by
+                return
+            self._harm("P2", f"{as_text(address)} is leased to two clients", address)
+        self.leases[address] = Promise(chaddr, until, servers)
+
+    def dropped(self, address: int, chaddr: bytes) -> None:
+        """Record that a client has stopped using an address."""
+        if address in self.leases and self.leases[address].chaddr == chaddr:
+            del self.leases[address]
+
+    def synchronised(self, servers: set[int]) -> None:
+        """Record that all servers say that they store each other's leases."""
+        self.misled.clear()
+        for lease in self.leases.values():
+            if lease.stored_by:
+                lease.stored_by = set(servers)
+
+    def disk_lost(self, server: int) -> None:
+        """Record that a server no longer stores what it has acknowledged."""
+        self.misled.add(server)
+        for lease in self.leases.values():
+            lease.stored_by.discard(server)
+
+    def unanswered(self, address: int, chaddr: bytes, servers: Iterable[int]) -> None:
+        """Check a client whose request for its running lease has reached these servers in vain."""
+        lease = self.leases.get(address)
+        if lease is not None and lease.chaddr == chaddr and (storing := lease.stored_by.intersection(servers)):
+            self._harm("P1", f"{as_text(address)} is not renewed, although n{min(storing)} has stored it", address)
+
+    def waits(self, text: str) -> None:
+        """Report a wait that has outlasted its reason. Nothing excuses that."""
+        self._observer.violation("P3", text)
+
+    def _harm(self, promise: str, text: str, address: int) -> None:
+        if self.is_blind:
+            self.excused += 1
+        else:
+            self._observer.violation(promise, text, address=address)
