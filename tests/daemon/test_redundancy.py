@@ -12,7 +12,7 @@ from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
-from ddhcp.core.state.failover_times import grace_period_s
+from ddhcp.core.state.context import grace_period_s
 from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.settings import failover
