@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+import random
 import selectors
 import signal
 import socket
@@ -29,6 +30,7 @@ from ..system.clock import boot_time, wall_minus_boot
 from .api.history import History
 from .api.history_recorder import HistoryRecorder
 from .api.request_queue import RequestQueue
+from .cluster.group_check import GroupCheck
 from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
@@ -166,6 +168,8 @@ class Loop:
             is_broken=lambda: self._guarded.is_broken,
         )
         self._cluster = self._control_handler.api.cluster
+        self._groups = GroupCheck(node, feed, self._peers, random.Random(), boot_time())
+        self._control_handler.unheard_groups = self._groups.unheard
         self._recorder = HistoryRecorder(
             node, self._effect_runner.store, self._control_handler.api.host_names, boot_time
         )
@@ -267,7 +271,7 @@ class Loop:
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         self._survey_at = 0.0  # a transfer must not lose time with each of its messages
-        if not self._name_exchange.receive(memo, now):
+        if not self._name_exchange.receive(memo, now) and not self._groups.receive(memo, now):
             self._cluster.receive(memo, now)
 
     def _open_request_queue(self) -> RequestQueue:
@@ -472,7 +476,12 @@ class Loop:
         deadlines = [self._stop_by, self._service.deadline()]
         if self._guarded.is_broken and self._committer.is_clean:
             deadlines.append(max(now, self._rebuild_at))
-        deadlines += [self._links.deadline(), self._cluster.deadline(), self._history.deadline()]
+        deadlines += [
+            self._links.deadline(),
+            self._cluster.deadline(),
+            self._history.deadline(),
+            self._groups.deadline(),
+        ]
         if self._routes is not None and not self._guarded.is_broken:
             deadlines.append(self._routes.deadline())
         if self._hooks is not None:
@@ -492,6 +501,7 @@ class Loop:
         self._survey_at = 0.0  # a component that works in steps is due again at once
         self._guard.run(self._cluster.run, now)
         self._guard.run(self._history.run, now)
+        self._guard.run(self._groups.run, now)
         if self._links.deadline() <= now:
             self._guard.run(self._links.rescan, now)
         if self._routes is not None and not self._guarded.is_broken:

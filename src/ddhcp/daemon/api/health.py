@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from ipaddress import IPv6Address
 
 from ...console.durations import duration
 from ...core.pool import Pool
@@ -30,6 +31,7 @@ PROBLEM_NAMES = (
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
     "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
     "unconfirmed", "peers-unanswered", "dhcp6-link-down", "no-router-advertisement", "routes-failing",
+    "multicast-filtered",
     "subnet-unserved", "subnet-not-redundant", "own-address",
     "interface-held-back", "http-file-ignored",
 )  # fmt: skip
@@ -82,6 +84,7 @@ class DaemonState:
     routed_port_error: str = ""
     peers_unresolved: tuple[str, ...] = ()
     is_broken: bool = False
+    unheard_groups: tuple[bytes, ...] = ()
     dhcp6: Dhcp6Status = field(default_factory=Dhcp6Status)
     addresses: tuple[OwnAddress, ...] = ()
     held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface
@@ -144,6 +147,14 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
             "server-link-down", FAILING,
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
+        )  # fmt: skip
+    if daemon.unheard_groups:
+        groups = " and ".join(str(IPv6Address(group)) for group in daemon.unheard_groups)
+        yield Problem(
+            "multicast-filtered", WARNING,
+            f"The peers' multicasts to {groups} do not arrive on {daemon.server_interface}, although their unicasts "
+            "do. Claims may go unheard, and starting nodes may wait for minutes. On all nodes, let UDP port 1234 to "
+            "ff02::1234 and ff02::1235 pass the firewall and the bridge's filters.",
         )  # fmt: skip
     if daemon.routed_port_error:
         yield Problem(

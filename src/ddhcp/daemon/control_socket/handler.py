@@ -67,6 +67,7 @@ class ControlHandler:
         self._reload = reload
         self.history = history
         self.was_store_corrupt = False
+        self.unheard_groups: Callable[[float], list[bytes]] = lambda now: []
         self.names: NameService | None = None
         self.addresses = OwnAddresses(lambda: links.client_names)
         self.http_file_errors: Callable[[], tuple[str, ...]] = tuple
@@ -121,6 +122,7 @@ class ControlHandler:
             server_link_up=self._links.peers.is_up,
             server_link_error=self._links.peers.error,
             routed_port_error=self._links.peers.port_error,
+            unheard_groups=tuple(self.unheard_groups(boot_time())),
             peers_unresolved=self._links.peers.unresolved(),
             client_interfaces=tuple(up),
             clients_missing=tuple(self._links.clients_missing()),

@@ -21,6 +21,7 @@ from ...core import effects as f
 from ...core import events as e
 from ...core.identity.peer import address_text
 from ...core.records import StoredNode
+from ...swarm import DDHCP_GROUP
 from ..logs.event_log import EventLog
 from .interfaces import LINK_LOCAL, Interface, eui64_address, get_interface
 from .ipv6 import diagnose_link_local
@@ -77,6 +78,7 @@ class PeerLinks:
         run_in_thread: RunInThread,
         on_mesh: Callable[[float], None] = lambda now: None,
     ) -> None:
+        self.heard_at: dict[bytes, float] = {}  # the latest datagram on the server interface, by multicast group
         self.is_mesh = False
         self._on_mesh = on_mesh
         self._selector = selector
@@ -160,6 +162,16 @@ class PeerLinks:
         if not is_sent and isinstance(effect, f.SendMulticast) and not self._has_routed_peers:
             self._feed(e.SendFailed(), now)
 
+    def send_empty(self, group: bytes) -> bool:
+        """Send an empty datagram to a multicast group, which all nodes ignore. Returns whether it has left."""
+        try:
+            if self._link is not None:
+                self._link.send(f.SendMulticast(b"", for_ddhcp=group == DDHCP_GROUP))
+                return True
+        except OSError as error:
+            self._states.send_failed(error)
+        return False
+
     def ask_registry(self, request: f.AskRegistry) -> None:
         """Queue a request to etcd."""
         if self._registry is not None:
@@ -194,7 +206,11 @@ class PeerLinks:
         except OSError:
             self._counters["daemon.receive_errors"] += 1
             return
+        if events:
+            self.heard_at[link.group_of(sock)] = now
         for event in events:
+            if event.multicast and not event.data:
+                continue  # see send_empty
             if event.source.startswith(link.sources):
                 self._feed(event, now)
             else:

@@ -113,6 +113,10 @@ class ServerLink:
         """Read up to ``BATCH`` pending datagrams from ``sock``. Raises OSError."""
         return self._incoming.receive_from(sock, is_multicast=sock is not self.unicast)
 
+    def group_of(self, sock: socket.socket) -> bytes:
+        """Return the multicast group that a socket receives, b"" for unicast."""
+        return b"" if sock is self.unicast else MULTICAST_GROUP if sock is self.multicast else DDHCP_GROUP
+
     def send(self, effect: SendMulticast | SendUnicast) -> None:
         """Send a peer datagram from port 1235. Raises OSError."""
         index = self.interface.index
