@@ -136,6 +136,7 @@ def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
         mover.begin(ClientState.REBINDING, time.monotonic())  # broadcast: the new node has another MAC address
         run_clients([elsewhere], 1)
         run_clients(groups[1:], WARM_UP_S)
+        daemon.ask("check")
         yield mesh, dotted(mover.address)
 
 
@@ -172,7 +173,7 @@ def dashboard(url: str) -> None:
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         for name, scheme, width, height, address in (
-            ("dashboard-light", "light", 1280, 720, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
+            ("dashboard-light", "light", 1280, 700, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
             ("dashboard-phone", "light", 390, 844, "devices"),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)
@@ -180,14 +181,12 @@ def dashboard(url: str) -> None:
             page.goto(f"{url}#token={TOKEN}")
             page.locator("#user").wait_for(state="attached")
             page.goto(f"{url}#/{address}")
-            if not address:
-                page.get_by_role("button", name="Check now").click()
-                page.locator("#check-result").wait_for()
+            page.locator("tbody tr, .facts").first.wait_for()
             if scheme == "dark":
                 page.get_by_role("button", name="Edit subnet").click()
                 page.get_by_label("Value of dns-servers").fill("10.0.0.53, 10.0.0.54")
                 page.get_by_role("button", name="Review").click()
-            page.wait_for_timeout(2000)  # all data has arrived
+            page.wait_for_timeout(4000)  # all data has arrived
             page.screenshot(path=str(IMAGES / f"{name}.png"))
             context.close()
         browser.close()

@@ -142,8 +142,9 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
         skip: int | None = 0
         while skip is not None:
             page = await queries.command("reservations", skip=skip, limit=ROWS_PER_STEP, about=subject)
-            for name, rows in found.items():
-                rows += [row for row in page[name] if not about or row not in rows]
+            found["hosts"] += [row for row in page["hosts"] if not about or row not in found["hosts"]]
+            for name in ("shared", "denied") if subject == about else ():  # the command does not filter these
+                found[name] += [row for row in page[name] if about in (None, row["mac"])]
             skip = None if quick else page["next"]
     devices.add_reservations(found)
     return {"devices": devices, "nodes": nodes | ({"too_many_clients": True} if devices.is_truncated else {})}

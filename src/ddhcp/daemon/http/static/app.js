@@ -2,7 +2,7 @@
 
 import { get, signIn } from "./api.js";
 import { ChangeDialog, Input } from "./change.js";
-import { poll, status } from "./data.js";
+import { poll, refresh, status } from "./data.js";
 import { followEvents } from "./events.js";
 import { duration, plain } from "./format.js";
 import { Blocks } from "./pages/blocks.js";
@@ -125,11 +125,13 @@ function App() {
   return html`<${Bar} section=${section} /><main><${Page} section=${section} /></main><${Footer} /><${ChangeDialog} /><${SignIn} /><${Notice} />`;
 }
 
-// The token is checked again after each outage, in case that the page was opened during one.
+// After an outage the data is old, and the token is unchecked if the page was opened during it.
 function onStatus(result) {
   const { token, caller } = session.get();
-  if (result.data && status.get().error && token && !caller) signIn(token).catch(console.warn);
+  const isBack = result.data && status.get().error;
   status.set({ data: status.get().data, ...result });
+  if (isBack) refresh(false);
+  if (isBack && token && !caller) signIn(token).catch(console.warn);
 }
 
 document.body.replaceChildren();

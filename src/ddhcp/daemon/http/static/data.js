@@ -8,12 +8,14 @@ const MIN_PAUSE_MS = 400;
 const MAX_PAUSE_MS = 30000;
 const PAUSE_FACTOR = 9; // limits each query to a tenth of the time, however expensive it is
 
-const pollers = new Set();
+const pollers = new Map(); // the interval of each
 
 export const status = shared({}); // {data, error} of /status
 
 // With `isUrgent`, as after the user's own change, there is no pause first.
-export const refresh = (isUrgent) => pollers.forEach((request) => request(isUrgent));
+export const refresh = (isUrgent) => pollers.forEach((_, request) => request(isUrgent));
+// Leases change too often for what is polled rarely, such as the whole configuration.
+export const refreshFrequent = () => pollers.forEach((everyMs, request) => everyMs <= EVERY_MS && request(false));
 document.addEventListener("visibilitychange", () => refresh(false));
 
 // Calls onResult({data}) or onResult({error}) while the page is visible. Returns the function that ends it.
@@ -41,7 +43,7 @@ export function poll(load, onResult, { everyMs = EVERY_MS, maxPauseMs = MAX_PAUS
   }
 
   const interval = setInterval(() => request(false), everyMs);
-  pollers.add(request);
+  pollers.set(request, everyMs);
   request(true);
   return () => {
     latest++;

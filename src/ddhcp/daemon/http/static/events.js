@@ -1,12 +1,13 @@
 // Follows the server-sent event stream.
 
 import { get, read } from "./api.js";
-import { refresh } from "./data.js";
+import { refresh, refreshFrequent } from "./data.js";
 import { shared } from "./view.js";
 
 const MAX_EVENTS = 300;
 const RECONNECT_MS = 2000;
-const CHANGES_PAGES = /lease|address|block|client|peer|learning|decline|config|reload/;
+const CHANGES_PAGES = /lease|address|block|client|peer|learning|decline/;
+const CHANGES_SETTINGS = /config|reload/;
 
 export const events = shared([]); // newest first
 
@@ -21,7 +22,8 @@ export async function followEvents() {
         if (!data) continue;
         const event = JSON.parse(data);
         add([event], instance);
-        if (CHANGES_PAGES.test(event.event)) refresh(false);
+        if (CHANGES_SETTINGS.test(event.event)) refresh(false);
+        else if (CHANGES_PAGES.test(event.event)) refreshFrequent();
       }
     } catch (error) {
       console.warn(error);
