@@ -429,7 +429,7 @@ SETTINGS: tuple[Setting[object], ...] = (
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.
-UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG)
+UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIMEOUT)
 
 
 def ipv4_interfaces(settings: Settings) -> tuple[str, ...]:
