@@ -80,6 +80,10 @@ def requests() -> list[bytes]:
         found += [Message(kind, 1, sent, ias, path) for kind in (c.SOLICIT, c.CONFIRM, c.REBIND)]
         sent = sent | {c.OPT_SERVER_ID: SERVER_ID}
         found += [Message(kind, 1, sent, ias, path) for kind in (c.REQUEST, c.RENEW, c.RELEASE, c.DECLINE)]
+    own = {c.OPT_CLIENT_ID: _duid(2), c.OPT_IA_ADDRESS: (LINK + 0x999).to_bytes(16, "big") + b"\0\0\0\x3c" * 2}
+    found.append(
+        Message(c.ADDR_REG_INFORM, 1, own | {c.OPT_CLIENT_FQDN: b"\1\4host"}, [], [Relay(0, LINK + 9, LINK + 0x999)])
+    )
     return [message.encode() for message in found]
 
 
@@ -98,6 +102,7 @@ _EDITS = (
     {"subnets6": _SUBNETS, "reservations": (_HOST,)},
     {"subnets6": _SUBNETS[1:], "reservations": ()},
     {"subnets6": (), "reservations": ()},
+    {"subnets6": (), "followed6": (Subnet6(Prefix(0, 64)),), "reservations": (replace(_HOST, address6=0x101),)},
     {
         "subnets6": (Subnet6(Prefix(LINK, 64), prefix_pools=(PrefixPool(Prefix(PREFIXES, 54), 55),)),),
         "reservations": (),

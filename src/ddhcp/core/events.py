@@ -124,6 +124,7 @@ class ClientLinkUp:
     """A client interface is ready (or its address, MAC or MTU changed)."""
 
     link: ClientLink
+    more: tuple[ClientLink, ...] = ()  # further ones; each event costs time for all links
 
 
 @dataclass(slots=True, frozen=True)
@@ -179,6 +180,14 @@ class ClientLink6Up:
     """A client interface is ready for DHCPv6, or its addresses changed. It need not have an IPv4 address."""
 
     link: ClientLink6
+    more: tuple[ClientLink6, ...] = ()  # further ones; each event costs time for all links
+
+
+@dataclass(slots=True, frozen=True)
+class RestoreRegistrations:
+    """The registered addresses (RFC 9686) that an earlier run has saved, the least recently refreshed first."""
+
+    rows: tuple[StoredLease, ...]
 
 
 @dataclass(slots=True, frozen=True)
@@ -380,4 +389,5 @@ Event = (
     | ClientLink6Up
     | ClientLink6Down
     | Dhcp6Received
+    | RestoreRegistrations
 )

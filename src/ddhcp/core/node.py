@@ -8,6 +8,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..primitives.identifiers import Address, BlockIndex
@@ -44,6 +45,9 @@ from .state.decision_log import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
+
+if TYPE_CHECKING:
+    from .clients.dhcp6.registrations import Registrations
 
 MAX_HELD = MAX_ON_HOLD
 REFRESH_FACTOR = 4  # shown by classic control tools; ddhcpd refreshes after a quarter of the block timeout
@@ -87,6 +91,7 @@ class Node:
             e.ClientLink6Up: self._on_client_link6_up,
             e.ClientLink6Down: self._on_client_link6_down,
             e.Dhcp6Received: self._on_dhcp6,
+            e.RestoreRegistrations: self._on_restore_registrations,
             e.AddressProbed: components.conflicts.probed,
             e.SetOption: self._on_set_option,
             e.RemoveOption: self._on_remove_option,
@@ -290,7 +295,7 @@ class Node:
             self._components.absences.on_absence(Cause.CLOCK_STOP, now, event.seconds)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
-        self._components.served_links.up(event.link)
+        self._components.served_links.up((event.link, *event.more))
         self._components.on_links_changed(now)
         self._components.ensure_supply(now)
 
@@ -299,7 +304,8 @@ class Node:
         self._components.on_links_changed(now)
 
     def _on_client_link6_up(self, event: e.ClientLink6Up, now: float) -> None:
-        if not self._components.load_dhcp6().on_link_up(event.link, now):
+        dhcp6 = self._components.load_dhcp6()
+        if not [link for link in (event.link, *event.more) if dhcp6.on_link_up(link, now)]:
             return
         config = self._context.config
         if (policy := self.with_link_prefixes(config.policy)) is not config.policy:
@@ -311,6 +317,10 @@ class Node:
     def _on_client_link6_down(self, event: e.ClientLink6Down, now: float) -> None:
         self._components.load_dhcp6().links.links.pop(event.name, None)
         self._components.on_links_changed(now)
+
+    def _on_restore_registrations(self, event: e.RestoreRegistrations, now: float) -> None:
+        if event.rows:
+            self._components.load_dhcp6().registrations.restore(event.rows, now)
 
     def _on_dhcp6(self, event: e.Dhcp6Received, now: float) -> None:
         components = self._components
@@ -333,7 +343,10 @@ class Node:
         self._components.on_links_changed(now)
 
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
-        self._components.termination.release(event.address, now)
+        if self.registrations is not None and self.inspect.slots.registration(event.address) is not None:
+            self.registrations.end(event.address, now)
+        else:
+            self._components.termination.release(event.address, now)
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
         self._reconfigure(replace(event.config, policy=self.with_link_prefixes(event.config.policy)), now)
@@ -440,6 +453,11 @@ class Node:
     def decisions(self) -> Decisions:
         """The recent request outcomes of each client. Callers must not modify them."""
         return self._components.decisions
+
+    @property
+    def registrations(self) -> Registrations | None:
+        """The addresses that hosts have registered (RFC 9686); None if this node has never served DHCPv6."""
+        return None if self._components.dhcp6 is None else self._components.dhcp6.registrations
 
     def dhcp6_clients(self) -> list[tuple[bytes, Binding6, int]]:
         """Return the recent IAs: the chaddr of each in ``decisions``, its client, and its option code."""

@@ -29,6 +29,7 @@ from ..store.writer import Writer
 from ..system.clock import boot_time, wall_minus_boot
 from .api.history import History
 from .api.history_recorder import HistoryRecorder
+from .api.registered_addresses import RegisteredAddresses
 from .api.request_queue import RequestQueue
 from .cluster.group_check import GroupCheck
 from .cluster.legacy_reservations import migrate_hosts
@@ -175,6 +176,7 @@ class Loop:
         )
         self._history = History(node, self._recorder, store.path, tasks.run, self._cluster, boot_time)
         self._effect_runner.listeners.append(self._recorder.on_hook)
+        self._registered = RegisteredAddresses(node, store.path, self._recorder.record, tasks.run)
         self._effect_runner.on_rows = self._recorder.on_rows
         self._cluster.shares_leases = shares_clients
         addresses = self._control_handler.addresses
@@ -354,6 +356,7 @@ class Loop:
                 part.close()
         if self._request_queue is not None:
             self._request_queue.close()
+        self._registered.close(boot_time())
         self._committer.close()
         self._links.close()
         self._control_handler.addresses.close()
@@ -386,6 +389,7 @@ class Loop:
         self._peers.stored = stored.node
         self._links.announce_clients(now)
         self._effect_runner.feed_guarded(stored.start_event(), now)
+        self._effect_runner.feed_guarded(self._registered.load(now), now)
         if self._routes is not None:
             for row in stored.leases:
                 self._routes.note(row)
@@ -480,6 +484,7 @@ class Loop:
             self._links.deadline(),
             self._cluster.deadline(),
             self._history.deadline(),
+            self._registered.deadline(),
             self._groups.deadline(),
         ]
         if self._routes is not None and not self._guarded.is_broken:
@@ -501,6 +506,7 @@ class Loop:
         self._survey_at = 0.0  # a component that works in steps is due again at once
         self._guard.run(self._cluster.run, now)
         self._guard.run(self._history.run, now)
+        self._guard.run(self._registered.run, now)
         self._guard.run(self._groups.run, now)
         if self._links.deadline() <= now:
             self._guard.run(self._links.rescan, now)

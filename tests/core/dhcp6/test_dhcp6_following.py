@@ -67,6 +67,18 @@ def test_clients_follow_while_one_server_is_dead_and_keep_their_addresses_when_i
     assert {client: client.rebind() for client in clients} == held
 
 
+def test_the_only_server_left_follows_a_prefix_that_changed_while_it_was_off_too():
+    lan = FollowingLan(2)
+    client = lan.client(kinds=[NA])
+    old = client.boot()
+    lan.kill(0)
+    lan.kill(1)
+    lan.set_prefixes({NEW: (math.inf, math.inf)})
+    lan.start(1)
+    assert client.rebind()
+    assert (preferred(client), withdrawn(client.reply)) == ([NEW], old)
+
+
 def test_a_partner_that_learns_the_prefix_later_takes_nothing_away():
     lan = FollowingLan(2)
     clients = [lan.client(kinds=[NA]) for _ in range(8)]

@@ -47,9 +47,9 @@ class ServedLinks(Component):
             self._policies.replan()
             self._policies.refresh()
 
-    def up(self, link: ClientLink) -> None:
-        """Start serving a client link, or apply its changed addresses."""
-        self._policies.links[link.name] = link
+    def up(self, links: Iterable[ClientLink]) -> None:
+        """Start serving client links, or apply their changed addresses."""
+        self._policies.links.update({link.name: link for link in links})
         self._on_links_changed()
 
     def down(self, name: str) -> None:

@@ -92,6 +92,11 @@ class HistoryRecorder:
         if self.retention_s:
             rows += [self._of_lease(row.lease) for row in rows if isinstance(row, SaveLease)]
 
+    def record(self, lease: StoredLease) -> None:
+        """Record a binding that is not kept in the lease store."""
+        if self.retention_s:
+            self._save(self._of_lease(lease))
+
     def on_hook(self, arguments: tuple[str, ...]) -> None:
         """Record an ACK of this node, or the end of a lease, given as hook arguments."""
         if not self.retention_s or arguments[0] not in ("lease", "release", "lease6", "release6"):

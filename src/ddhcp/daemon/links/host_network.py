@@ -9,14 +9,17 @@ import socket
 import sys
 import time
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from pathlib import Path
+from typing import Any, TypeVar, cast
 
 from ...core.events import Surroundings
 from ...core.state.limits import remember
 from .interfaces import Interface, get_interface, interface_with_address
 from .recursion import DOMAIN_PORT, offers_recursion
 from .routes import route_to
+
+T = TypeVar("T")
 
 _ANYWHERE = 0xCB007101  # a documentation address (RFC 5737), matched only by a default route
 _INODE = 9  # the column of /proc/net/udp
@@ -33,6 +36,31 @@ MAX_VERDICTS = 1024
 _UNNUMBERED = 31  # prefixes of this length or longer have no room for other hosts
 
 _verdicts: OrderedDict[int, tuple[float, bool]] = OrderedDict()  # by socket inode: until when, and whether it recurses
+
+
+class _Survey:
+    """The tables of this host that grow with its interfaces. While :meth:`lasting` runs, each is read only once."""
+
+    def __init__(self) -> None:
+        self._known: dict[object, Any] | None = None
+
+    @contextlib.contextmanager
+    def lasting(self) -> Iterator[None]:
+        """Keep the results while all client interfaces are examined."""
+        self._known = {}
+        try:
+            yield
+        finally:
+            self._known = None
+
+    def read(self, query: Callable[[Any], T], argument: Hashable) -> T:
+        known = {} if self._known is None else self._known
+        if (query, argument) not in known:
+            known[query, argument] = query(argument)
+        return cast(T, known[query, argument])
+
+
+SURVEY = _Survey()
 
 
 def detect_network_defaults(interface: Interface) -> Surroundings:
@@ -53,7 +81,7 @@ def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
     A private address behind a tunnel, a container bridge or a management port is taken to be out of their reach.
     """
     address, route = ipaddress.IPv4Address(server), route_to(server)
-    if interface_with_address(address.packed) is not None:
+    if SURVEY.read(interface_with_address, address.packed) is not None:
         return is_name_server(server)
     if address.is_global or route is None or route.hops or route.index == interface.index:
         return True
@@ -71,12 +99,12 @@ def default_gateway(index: int) -> int:
 
 def is_name_server(address: int, tables: tuple[Path, ...] = SOCKET_TABLES) -> bool:
     """Return whether a local DNS server listens on ``address``, and resolves names for its clients."""
-    return _has_resolver(ipaddress.IPv4Address(address), dict(each for table in tables for each in _listeners(table)))
+    return _has_resolver(ipaddress.IPv4Address(address), SURVEY.read(_all_listeners, tables))
 
 
 def name_server_addresses6(own: Iterable[int], table: Path = SOCKET_TABLES[1]) -> tuple[int, ...]:
     """Return those of this host's IPv6 addresses on which a DNS server listens, and resolves names for its clients."""
-    listeners = dict(_listeners(table))
+    listeners = SURVEY.read(_all_listeners, (table,))
     return tuple(address for address in own if _has_resolver(ipaddress.IPv6Address(address), listeners))
 
 
@@ -107,6 +135,10 @@ def _in_host_order(address: int, size: int) -> str:
     """Format an address as /proc/net does: in words of four bytes."""
     packed = address.to_bytes(size, "big")
     return "".join(f"{int.from_bytes(packed[at : at + 4], sys.byteorder):08X}" for at in range(0, size, 4))
+
+
+def _all_listeners(tables: tuple[Path, ...]) -> dict[str, int]:
+    return dict(each for table in tables for each in _listeners(table))
 
 
 def _listeners(table: Path) -> Iterator[tuple[str, int]]:

@@ -21,6 +21,7 @@ from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber
 from .client_link import BATCH, ClientSockets, describe_socket_error
 from .dhcp6_status import Dhcp6Status
+from .host_network import SURVEY
 from .icmp_probe import IcmpProber
 from .intake import Intake
 from .interfaces import ChangeMonitor, Interface, get_interface
@@ -98,6 +99,7 @@ class Links:
         self._found: dict[str, bool] = {}  # by ``auto``: whether each gets DHCPv4
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
+        self._changed: dict[str, e.ClientLink] = {}  # to be reported in one event
         self._is_known = is_known
         self._routes = ReversePathCheck()
         self._intakes: dict[str, Intake[e.DhcpReceived]] = {}
@@ -125,7 +127,7 @@ class Links:
 
     def open_dhcp6(self) -> None:
         """Open port 547 at startup if the policy has IPv6 subnets. Raises :class:`~ddhcp.console.errors.StartError`."""
-        if self._policy().subnets6:
+        if self._policy().subnets6 or self._policy().followed6:
             self._load_dhcp6().open_at_start(self.client_names)
 
     def _load_dhcp6(self) -> Links6:
@@ -173,11 +175,13 @@ class Links:
         """Report the open client interfaces to a new core. The next :meth:`rescan` reports the server link."""
         self._reported.clear()
         self.peers.forget_reports()
-        for sockets in self._clients.values():
-            if not self._lacks_policy(sockets.interface):
-                self._report_client(sockets, now)
-        if self._links6 is not None:
-            self._links6.announce(now)
+        with SURVEY.lasting():
+            for sockets in self._clients.values():
+                if not self._lacks_policy(sockets.interface):
+                    self._report_client(sockets)
+            self._feed_reports(now)
+            if self._links6 is not None:
+                self._links6.announce(now)
 
     def deadline(self) -> float:
         """Return when :meth:`rescan` is next due to check the interfaces."""
@@ -354,9 +358,11 @@ class Links:
         are_up = [self.peers.refresh(now)]
         self._choose_clients(now)
         interfaces = {name: get_interface(name) for name in self.client_names}
-        are_up += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
-        self._next_node.follow([sockets.interface for sockets in self._clients.values()])
-        are_up.append(self._refresh_dhcp6(interfaces, now))
+        with SURVEY.lasting():
+            are_up += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
+            self._feed_reports(now)
+            self._next_node.follow([sockets.interface for sockets in self._clients.values()])
+            are_up.append(self._refresh_dhcp6(interfaces, now))
         if self.prefix_routes is not None:
             self.prefix_routes.follow([each for each in interfaces.values() if each is not None], now)
         if all(are_up):
@@ -394,7 +400,7 @@ class Links:
                 sockets.interface = interface
                 sockets.follow_addresses()
                 self._watch_client(sockets)
-            self._report_client(sockets, now)
+            self._report_client(sockets)
             return True
         if sockets is not None:
             self._close_client(sockets)
@@ -405,11 +411,11 @@ class Links:
             return False
         self.adopt_client(sockets)
         self._states.note(name, UP)
-        self._report_client(sockets, now)
+        self._report_client(sockets)
         return True
 
-    def _report_client(self, sockets: ClientSockets, now: float) -> None:
-        """Send the core a link-up event if a client interface's addresses or default options changed."""
+    def _report_client(self, sockets: ClientSockets) -> None:
+        """Prepare a link-up event for the core if a client interface's addresses or default options changed."""
         link = sockets.link()
         if self._detect_defaults is not None:
             link = replace(link, surroundings=self._detect_defaults(sockets.interface))
@@ -418,10 +424,16 @@ class Links:
             self._reported[link.name] = link
             if before is None or before.addresses != link.addresses:
                 self._on_network(sockets.interface)
-            self._feed(e.ClientLinkUp(link), now)
+            self._changed[link.name] = link
+
+    def _feed_reports(self, now: float) -> None:
+        links, self._changed = list(self._changed.values()), {}
+        if links:
+            self._feed(e.ClientLinkUp(links[0], tuple(links[1:])), now)
 
     def _close_client(self, sockets: ClientSockets) -> None:
         self._reported.pop(sockets.interface.name, None)
+        self._changed.pop(sockets.interface.name, None)
         self._close_prober(sockets.interface.name)
         self._unwatch_client(sockets)
         sockets.close()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import tempfile
 from pathlib import Path
 
 MAX_FILE_SIZE = 32 << 20  # characters; enough for a full table of name holders
@@ -21,7 +20,8 @@ def read_text(path: Path) -> str:
 
 def replace_text(path: Path, text: str, mode: int) -> None:
     """Replace a file atomically. Raises OSError."""
-    handle, name = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
+    name = path.with_name(f".{path.name}.{os.urandom(6).hex()}")  # tempfile would slow every start
+    handle = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with os.fdopen(handle, "w", encoding="utf-8") as file:
             file.write(text)

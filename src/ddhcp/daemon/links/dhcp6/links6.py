@@ -72,6 +72,7 @@ class Links6:
         self._states = LinkStates("dhcp6", log, counters)
         self._sockets: dict[str, ServerSocket] = {}
         self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
+        self._changed: dict[str, e.ClientLink6] = {}  # to be reported in one event
         self._intakes: dict[str, Intake[e.Dhcp6Received]] = {}
         self._watches: dict[str, AdvertisementWatch] = {}
         self._ends: Ends = {}  # as of the latest refresh
@@ -117,6 +118,7 @@ class Links6:
         self._ends = address_ends(now)
         for port in self._sockets.values():
             self._report(port.interface, now)
+        self._feed_reports(now)
 
     def deadline(self) -> float:
         """Return when :meth:`refresh` is next due."""
@@ -203,6 +205,7 @@ class Links6:
         self._expected.clear()
         self._ends = address_ends(now)
         are_settled = [self._refresh(name, interface, now) for name, interface in interfaces.items()]
+        self._feed_reports(now)
         return all(are_settled)
 
     def _refresh(self, name: str, interface: Interface | None, now: float) -> bool:
@@ -266,12 +269,18 @@ class Links6:
         mac = interface.mac or bytes(6)
         link = e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, lifetimes)
         if self._reported.get(link.name) != link:
-            self._reported[link.name] = link
-            self._feed(e.ClientLink6Up(link), now)
+            self._changed[link.name] = link
+
+    def _feed_reports(self, now: float) -> None:
+        links, self._changed = list(self._changed.values()), {}
+        if links:
+            self._reported.update({link.name: link for link in links})
+            self._feed(e.ClientLink6Up(links[0], tuple(links[1:])), now)
 
     def _take_down(self, name: str, now: float) -> None:
         if name in self._sockets:
             self._close(name)
+        self._changed.pop(name, None)
         if self._reported.pop(name, None) is not None:
             self._feed(e.ClientLink6Down(name), now)
 
