@@ -79,6 +79,20 @@ def test_the_only_server_left_follows_a_prefix_that_changed_while_it_was_off_too
     assert (preferred(client), withdrawn(client.reply)) == ([NEW], old)
 
 
+@pytest.mark.parametrize("servers", [1, 2])
+def test_an_old_address_is_deprecated_although_its_client_no_longer_names_it(servers):
+    lan = FollowingLan(servers)
+    client = lan.client(kinds=[NA])
+    client.boot()
+    lan.set_prefixes({OLD: (0, 600), NEW: (math.inf, math.inf)})
+    client.ias[0].leases = []
+    client.renew()
+    assert [(network, bool(preferred_s)) for network, preferred_s, _ in lifetimes(client)] == [
+        (NEW, True),
+        (OLD, False),
+    ]
+
+
 def test_a_partner_that_learns_the_prefix_later_takes_nothing_away():
     lan = FollowingLan(2)
     clients = [lan.client(kinds=[NA]) for _ in range(8)]

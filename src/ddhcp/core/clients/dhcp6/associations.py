@@ -14,7 +14,7 @@ from typing import Final
 from ....dhcp import constants as c4
 from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
-from ....primitives.identifiers import NO_ADDRESS, Address
+from ....primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address
 from ....primitives.octets import OCTETS
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
@@ -150,7 +150,10 @@ class Associations(Component):
 
     def begin(self, transaction: Transaction, association: Association, now: float) -> None:
         """Start to decide an IA of a Solicit, Request, Renew or Rebind."""
-        kind, named = transaction.request.kind, _named(association.ia)
+        kind = transaction.request.kind
+        if kind in (c.RENEW, c.REBIND) and not association.part and self._context.config.policy.followed6:
+            self._name_retired(association)
+        named = _named(association.ia)
         if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named):
             self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
             return
@@ -170,6 +173,19 @@ class Associations(Component):
             self.on_nak(transaction, association, now)  # its slot stands for another address
         else:
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
+
+    def _name_retired(self, association: Association) -> None:
+        """Count an IA's lease in a retired prefix as named, so that it is withdrawn.
+
+        dhcpcd goes on using an address that one Reply has left out, but no longer names it.
+        """
+        lease = self._leases.in_scope(HOME_SCOPE, association.identity, association.chaddr)  # it is in no pool
+        if lease is not None and lease.state is LEASED:
+            address = read_binding(lease.identity, lease.relay_info).address
+            number = self._slots.subnet_at(address)
+            is_retired = number is not None and self._slots.subnets[number].is_retired
+            if is_retired and all(each.address != address for each in association.ia.leases):
+                association.ia.leases.append(IaLease(address, BITS))
 
     def are_on_link(self, transaction: Transaction, leases: list[IaLease]) -> bool:
         """Return whether all addresses are in the subnets of the client's link, and in none that is retired."""
