@@ -9,6 +9,10 @@ if [ -d /run/systemd/system ]; then
     ddhcp --check-config /etc/ddhcp/lan.toml 2>&1 | grep "as user ddhcp.*lan.key.*chmod 640"
     chmod 640 /etc/ddhcp/lan.key
 fi
+# The service finds a further interface within its sandbox.
+add_network eth0.20 10.20.0 24
+printf '[[subnet]]\nnetwork = "10.20.0.0/24"\nrouters = "10.20.0.1"\n' | ddhcpctl config merge -
+SERVED="eth0 eth0.20"
 ddhcpctl events
 ddhcpctl leases --json
 ddhcpctl -C lan status
