@@ -14,8 +14,8 @@ new_machine() {
     { unshare --net --mount --uts bash -ec "ip link set lo up; $1; echo \$\$; exec sleep infinity >&- 2>&-" & } | head -1
 }
 SWITCH=$(new_machine "mount -t tmpfs tmpfs /run")
-SECOND=$(new_machine "hostname second; mkdir -p /etc/ddhcp /var/lib/ddhcp
-    for each in /run /etc/ddhcp /var/lib/ddhcp; do mount -t tmpfs -o mode=755 tmpfs \$each; done")
+SECOND=$(new_machine "hostname second; mkdir -p /etc/ddhcp
+    for each in /run /etc/ddhcp /var/lib; do mount -t tmpfs -o mode=755 tmpfs \$each; done")
 
 outside() { nsenter --target="$SWITCH" --net --mount "$@"; }
 second() { nsenter --target="$SECOND" --net --mount --uts "$@"; }

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import docs_pages as pages
 import pytest
-from docs_exceptions import NOT_RUN, RUN_INSTEAD
+from docs_exceptions import NOT_RUN, RUN_INSTEAD, WITHOUT_PAIR
 from docs_pages import HERE, PAGES, ROOT
 
 from ddhcp.settings.loader import combine, parse
@@ -94,6 +94,11 @@ def test_every_command_is_run_or_exempt(page: Path) -> None:
     assert [
         span for span in pages.inline_commands(page) if not any(f"{line} ".startswith(f"{span} ") for line in run)
     ] == []
+
+
+def test_every_how_to_starts_from_a_pair_or_is_exempt() -> None:
+    others = {pages.name(page) for page in PAGES if page.parent.name == "how-to" and not has_pair(page)}
+    assert others - set(WITHOUT_PAIR) == set()
 
 
 def test_no_stale_exemptions() -> None:

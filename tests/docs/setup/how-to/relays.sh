@@ -1,0 +1,3 @@
+. "$ROOT/tests/docs/pair.sh"
+make_pair
+cd "$WORK"
