@@ -1,6 +1,5 @@
 [ ! -d /run/systemd/system ] || systemctl is-enabled ddhcp@lan
 ddhcp join --help
-ddhcp init
 for host in 2 3; do
     eventually sh -c "dig +short -p 1053 @192.168.1.$host second.home.arpa | grep 192.168.1.3"
 done
