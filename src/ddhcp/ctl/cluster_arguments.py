@@ -127,7 +127,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
         if parser is not edit:
             parser.add_argument(
                 "--base-version", type=int, metavar="VERSION",
-                help="refuse if the configuration has changed since this version of config show",
+                help="refuse if the configuration has changed since this version; see config log",
             )  # fmt: skip
     action("resolve", config_commands.resolve, "clear edit conflicts, keeping the later edits")
 

@@ -159,8 +159,8 @@ def show(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Print the shared configuration as TOML."""
     reply = daemon.ask("config-show", effective=options.effective)
     if not options.json:
-        print("# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE")
-        print(f"# Version {reply['version']}\n\n{reply['toml']}", end="")
+        print("# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE\n")
+        print(reply["toml"], end="")
         if reply["local_only"]:
             print(
                 f"ddhcpctl: {reply['local_only']} policy setting(s) of this node's own file or flags are not shared; "
