@@ -13,8 +13,10 @@ from ipaddress import IPv6Address, IPv6Network
 from pathlib import Path
 
 import pytest
-from test_dhcp6 import SERVERS, TIMERS, api, problems, wait
+from test_dhcp6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 
+from ddhcp.control_protocol.protocol import Command, Request
+from ddhcp.ctl.connection import ask
 from ddhcp.dhcp6 import Message
 from ddhcp.dhcp6 import constants as c
 from ddhcp.settings.schema import MAX_CLIENT_INTERFACES
@@ -187,9 +189,10 @@ def test_all_allowed_interfaces_are_served_in_both_families_within_the_limits_of
     limit = f"import resource; resource.setrlimit({resource.RLIMIT_NOFILE}, (1024, {files}))"
     node = site.mesh.start(0, "-F", str(file), "-t", "2", "--store", "memory", setup=limit)
     wait(lambda: "router-advertisement-missing" in node.read_log(), "the time at which most sockets are open")
-    status = api(node, "status")
+    request = Request(Command.JSON, arguments={"command": "status"})
+    status = json.loads(b"".join(ask(node.socket, request, timeout_s=PATIENCE_S)))  # closing a socket blocks briefly
     assert len(status["ipv6"]["interfaces"]) == status["ipv6"]["subnets"] == len(numbers)
-    assert not {"client-link-down", "dhcp6-link-down"} & problems(node)
+    assert not {"client-link-down", "dhcp6-link-down"} & {each["name"] for each in status["problems"]}
     assert "Too many open files" not in node.read_log()
     peak_kb = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[0]
     assert int(peak_kb) < memory_mb * 1024 // 2
