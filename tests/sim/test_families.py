@@ -54,6 +54,15 @@ def test_in_a_full_pool_every_address_is_leased_before_all_clients_are_replaced(
     assert before.isdisjoint(client.chaddr for client in simulation.clients.values())
 
 
+def test_a_late_link_causes_duplicates_unless_a_lone_node_keeps_listening() -> None:
+    def violated(lone_start_s: float) -> set[str]:
+        runs = (simulate("late-link", seed, nodes=3, lone_start_s=lone_start_s) for seed in range(3))
+        return {violation.invariant for run in runs for violation in run.observer.violations}
+
+    assert "I1" in violated(0.0)
+    assert not violated(60.0)
+
+
 def test_roaming_clients_move_to_three_nodes() -> None:
     simulation = simulate("roam", 1, nodes=5, clients=20)
     assert {client.host.number for client in simulation.clients.values() if client.host is not None} == {0, 1, 2}

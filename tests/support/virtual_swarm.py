@@ -31,8 +31,8 @@ class Answer:
 class VirtualSwarm:
     """Runs ``count`` identically configured nodes on a simulated server link.
 
-    Faults: ``loss`` is the drop probability per receiver, ``jitter_s`` the maximum delay, ``cut(sender, receiver)`` a
-    partition, and ``loses_multicasts`` drops all multicasts.
+    Faults: ``loss`` is the drop probability per receiver, ``delay_s`` and ``jitter_s`` the least and the added delay,
+    ``cut(sender, receiver)`` a partition, and ``loses_multicasts`` drops all multicasts.
 
     Records: ``answers`` has all DHCP replies, ``hooks`` all hook calls, and ``duplicates`` the (time, address) of each
     double allocation. ``on_memo(node, effect)`` receives management messages.
@@ -45,6 +45,7 @@ class VirtualSwarm:
         self.rng = random.Random(seed)
         self.loss = loss
         self.jitter_s = jitter_s
+        self.delay_s = _LINK_DELAY_S
         self.answers: list[Answer] = []
         self.hooks: list[tuple[int, tuple[str, ...]]] = []
         self.duplicates: list[tuple[float, int]] = []
@@ -136,7 +137,7 @@ class VirtualSwarm:
         if self.cut(sender, receiver) or self.rng.random() < self.loss:
             return
         self._sequence += 1
-        at = self.now + _LINK_DELAY_S + self.rng.random() * self.jitter_s
+        at = self.now + self.delay_s + self.rng.random() * self.jitter_s
         event = e.SwarmReceived(data, self.addresses[sender], is_multicast)
         heapq.heappush(self._in_flight, (at, self._sequence, receiver, event))
 

@@ -133,7 +133,7 @@ class Components(State):
         self.subnet_exchange = SubnetExchange(self)
         placement = Placement(self)
         sync = ClaimSync(self)
-        learning = self.learning = Learning(self)
+        learning = self.learning = Learning(self, discovery, sync)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         detector = self.detector = FailureDetector(self, standing, partners)
         self.persisted_peers = PersistedPeers(self, partners, detector)

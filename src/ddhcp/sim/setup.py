@@ -59,6 +59,7 @@ class Setup:
     spare_leases: int = 2
     lease_s: int = 300
     learning: bool = True
+    lone_start_s: float = 0.0
     staggered: bool = True
     faults: tuple[str, ...] = FAULT_KINDS
     fault_length: float = 0.75
@@ -168,6 +169,7 @@ class Setup:
             spare_leases=self.spare_leases,
             needless_timeout_s=self.needless_timeout_s,
             learning_phase=self.learning and not self.has_registry,
+            lone_start_s=self.lone_start_s,
             has_registry=self.has_registry,
             lease_time_s=self.lease_s if segments[0].has_subnet else segments[0].lease_s,
             lead_time_s=self.lead_time_s,

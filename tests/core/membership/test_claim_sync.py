@@ -100,7 +100,7 @@ def test_a_node_without_blocks_answers_sync_with_a_hello_unless_learning(is_newc
     before = swarm.nodes[0].statistics().get("mcast.send_hello", 0)
     for _ in range(3):
         swarm.feed(0, e.SwarmReceived(sync_request, UNKNOWN_PEER, True))
-    swarm.run_for(1)
+    swarm.run_for(0.9)  # a newcomer then asks who the sender is
     assert swarm.nodes[0].statistics()["mcast.send_hello"] - before == (0 if is_newcomer else 1)
 
 

@@ -135,9 +135,15 @@ class PeerDiscovery(Component):
         if self._context.link_up and now >= self._answer_at:
             self._answer(now)
 
+    def query(self, wanted: list[NodeIdentity]) -> None:
+        """Ask these peers to identify themselves, or all if none or too many are listed."""
+        if self._context.link_up:
+            hello = replace(self._hello(wants_answer=True), wanted=tuple(wanted) if len(wanted) <= MAX_WANTED else ())
+            self._context.multicast_extension(hello, for_ddhcp=True)
+
     def _query_unidentified(self, now: float) -> None:
-        wanted = tuple(islice(self._wanted, MAX_WANTED))
-        self._context.multicast_extension(replace(self._hello(wants_answer=True), wanted=wanted), for_ddhcp=True)
+        wanted = list(islice(self._wanted, MAX_WANTED))
+        self.query(wanted)
         for address in wanted:
             del self._wanted[address]
         self._query_at, self._queried_at = now + BATCH_S if self._wanted else math.inf, now
@@ -196,8 +202,8 @@ class PeerDiscovery(Component):
         if message.wants_answer and is_multicast:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
-                if is_new and len(self._peers) <= FEW_PEERS:
-                    # Until it has the reply, the peer claims blocks of this node's share without asking.
+                if message.wanted or (is_new and len(self._peers) <= FEW_PEERS):
+                    # Until it has the reply, the peer keeps learning, or claims this node's share without asking.
                     self._answer_at = min(self._answer_at, now + spread_s(self._peers))
         elif message.wants_answer and is_handover_probe(message, peer):
             self._answer_later(peer, now)

@@ -1,4 +1,8 @@
-"""The learning phase: a node that starts listens for a while before it claims an address block."""
+"""The learning phase: a node that starts listens for a while before it claims an address block.
+
+Silence proves nothing: a mesh interface has a carrier long before it passes packets, and radio links lose multicasts.
+So the node keeps asking, both while it knows no claim and while a peer has not identified itself.
+"""
 
 from __future__ import annotations
 
@@ -8,63 +12,95 @@ from typing import Final
 
 from ..effects import RunHook
 from ..safeguards import Safeguard
+from ..state.blocks import BlockState
 from ..state.component import Component, State
+from .claim_sync import ClaimSync
+from .discovery import PeerDiscovery
+from .reply_jitter import spread_s
 
 LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and their replies
 QUIET_S: Final = 1.0  # learning ends after this long without a new peer or claim
+POLL_S: Final = 4.0  # between requests to a silent link
+ROUTES_S: Final = 25.0  # batman-adv needs this long for routes over two hops, at Gluon's originator interval
+MAX_QUERIES: Final = 12  # for unidentified peers, which are classic if they ignore all
+_UNCLAIMED: Final = (BlockState.FREE, BlockState.BLOCKED, BlockState.TENTATIVE)
 
 
 class Learning(Component):
-    """Times the startup phase in which the node learns its peers' block claims.
+    """Times the startup phase in which the node learns its peers' block claims."""
 
-    ``until``: its latest end; infinity before the link is up, None afterwards.
-    """
-
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, discovery: PeerDiscovery, sync: ClaimSync) -> None:
         super().__init__(state)
-        self.until: float | None = math.inf if self._context.config.learning_phase else None
+        self._discovery = discovery
+        self._sync = sync
+        self.is_running = self._context.config.learning_phase
+        self._began_at = math.inf  # when the link first came up
         self._check_at = math.inf
+        self._asked_at = -math.inf
         self._known = (-1, 0)
-
-    @property
-    def is_running(self) -> bool:
-        """Whether the starting node is still learning which address blocks its peers own."""
-        return self.until is not None
+        self._was_silent = False
+        self._queries_left = MAX_QUERIES
 
     def link_up(self, now: float) -> None:
         """Start learning the peers' block claims when the server link first comes up."""
-        if self.until != math.inf:
+        if not self.is_running or self._began_at < math.inf:
             return
-        self.until = now + self._context.config.block_timeout_s
-        self._context.log(logging.INFO, "learning", seconds=self._context.config.block_timeout_s)
+        self._began_at = self._asked_at = now
+        self._context.log(logging.INFO, "learning", seconds=math.ceil(self._latest_end() - now))
         if self._context.has(Safeguard.SYNC):
             self._check_at = now + LISTENED_S - QUIET_S
 
+    def _knows_claim(self) -> bool:
+        return any(block.state not in _UNCLAIMED for block in self._table.known.values())
+
+    def _earliest_end(self) -> float:
+        """Return until when silence is no evidence. Peers that know no claim either may have started with this node."""
+        config = self._context.config
+        if self._knows_claim() or config.has_registry:
+            return -math.inf
+        return self._began_at + min(config.lone_start_s, ROUTES_S if self._peers else math.inf)
+
+    def _latest_end(self) -> float:
+        """Return when every owner has announced its claims unasked. Classic peers ignore claim requests."""
+        return max(self._began_at + self._context.config.block_timeout_s, self._earliest_end())
+
     def left_s(self, now: float) -> float:
         """Estimate the remaining seconds of the learning phase after startup."""
-        if self.until is None:
+        if not self.is_running:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
         soon = self._check_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ddhcp() else math.inf
-        return max(0.0, min(self.until, soon) - now)
+        return max(0.0, min(self._latest_end(), max(soon, self._earliest_end())) - now)
 
     def deadline(self) -> float:
         """Return when to check for the end of the learning phase after startup, infinity if never."""
-        return math.inf if self.until is None else min(self.until, self._check_at)
+        return min(self._latest_end(), self._check_at) if self.is_running else math.inf
 
     def run(self, now: float) -> None:
-        """End the learning phase once the peers' block claims are known.
-
-        Classic peers ignore claim requests, so they take a block timeout.
-        """
-        if self.until is None:
-            return
-        if now >= self._check_at:
-            self._check_at = now + QUIET_S
-            before, self._known = self._known, (len(self._peers), len(self._table.known))
-            if self._known == before and self._peers.are_all_ddhcp():
-                self.until = now
-        if now >= self.until:
-            self.until = None
+        """End the learning phase once the peers' block claims are known."""
+        if self.is_running and (now >= self._latest_end() or (now >= self._check_at and self._check(now))):
+            self.is_running = False
             self._context.effects.append(RunHook(("endlearning",)))
             self._context.log(logging.INFO, "learning-ended", known_blocks=len(self._table.known))
+
+    def _check(self, now: float) -> bool:
+        """Return whether the node knows enough, and otherwise ask for what it lacks."""
+        self._check_at = now + QUIET_S
+        before, self._known = self._known, (len(self._peers), len(self._table.known))
+        if now < self._earliest_end():
+            if now >= self._asked_at + POLL_S:
+                self._ask_all(now)
+        elif self._was_silent and self._knows_claim():  # the link has begun to work, perhaps in the middle of a round
+            self._ask_all(now)
+            self._check_at = now + LISTENED_S
+        elif self._peers.are_all_ddhcp():
+            return self._known == before
+        elif self._queries_left and now >= self._asked_at + QUIET_S / 2 + spread_s(self._peers):
+            self._queries_left, self._asked_at = self._queries_left - 1, now
+            self._discovery.query([peer.address for peer in self._peers if not peer.is_ddhcp])
+        return False
+
+    def _ask_all(self, now: float) -> None:
+        self._asked_at, self._was_silent = now, not self._knows_claim()
+        self._discovery.query([])
+        self._sync.restart(now)

@@ -12,7 +12,7 @@ from .family import Family, Fixed
 from .ipv6 import draw_dual_stack_mesh
 from .lan import ANY, CLOCKS, DISKS, EDITS, IDENTITY, MAINTENANCE, PARTITIONS, SEQUELS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
-from .machines import draw_adoption, draw_paused, draw_update
+from .machines import draw_adoption, draw_late_link, draw_paused, draw_update
 from .ordinary import draw_setup
 from .outages import Script
 
@@ -79,6 +79,7 @@ FAMILIES = {
         Family("lend", "busy nodes borrow addresses during a crash or partition", draw_lend),
         Family("roam", "all clients roam to a few nodes at once, without option 50", draw_roam),
         Family("update", "a rolling restart or upgrade while clients roam", draw_update),
+        Family("late-link", "routers reboot without a store, and their link passes packets late", draw_late_link),
         Family("paused", "virtual machines are frozen and resumed", draw_paused),
         Family(
             "adoption", "a client requests its old address while the owner is partitioned", draw_adoption,

@@ -46,6 +46,30 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
     return setup.replaced(safety_s=at, script=tuple(sorted(script, key=lambda fault: fault.at)))
 
 
+def draw_late_link(seed: int, fixed: Fixed) -> Setup:
+    """Generate routers that reboot without a store and get new clients, while their link has only a carrier."""
+    rng = random.Random(f"{seed}/late-link")
+    nodes = chosen(fixed, "nodes", rng.choice((3, 4, 6)))
+    clients = chosen(fixed, "clients", nodes * rng.choice((4, 6)))
+    setup = Setup(
+        nodes=nodes, clients=clients, pool_prefix_len=prefix_len_for(1.3 * clients + 4 * nodes), block_bits=2,
+        lone_start_s=chosen(fixed, "lone_start_s", 60.0), lease_s=chosen(fixed, "lease_s", 300), join_s=30.0,
+        looks_for_leaks=False,
+    )  # fmt: skip
+    at = setup.settled_s + 60.0
+    script: list[Fault] = []
+    for node in rng.sample(range(nodes), 2):
+        back_at = at + rng.choice((2.0, 30.0))
+        passes_at = back_at + rng.uniform(5.0, 45.0)
+        script += [
+            Fault("wipe", at, back_at, (node,)),
+            Fault("partition", at, passes_at, (node,)),
+            Fault(RUSH, back_at, back_at + 5.0, (node,), value=0.3),
+        ]
+        at = passes_at + 2 * setup.refresh_s
+    return setup.replaced(safety_s=at, script=tuple(script))
+
+
 def draw_update(seed: int, fixed: Fixed) -> Setup:
     """Generate a rolling upgrade of older nodes while clients roam without requesting their addresses."""
     rng = random.Random(f"{seed}/update")
