@@ -32,7 +32,7 @@ def claimed(count: int, config: NodeConfig = CONFIG, seed: int = 0) -> VirtualSw
 def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
     before = len(swarm.answers)
     swarm.client_sends(node, message(c.DISCOVER, client, 1))
-    swarm.run_for(0.3)
+    swarm.run_for(0.8)
     offer = swarm.answers[before].message
     (ack,) = swarm.client_sends(node, message(c.REQUEST, client, 2, o50=offer.yiaddr, o54=SERVER_ID))
     assert ack.message_type == c.ACK

@@ -73,7 +73,7 @@ def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
             request.options[c.OPT_REQUESTED_ADDRESS] = swarm.answers[-1].message.yiaddr.to_bytes(4, "big")
         before = len(swarm.answers)
         swarm.client_sends(node, request)
-        swarm.run_for(0.5)
+        swarm.run_for(0.8)
         (answer,) = swarm.answers[before:]
         assert (answer.node, answer.message.chaddr) == (node, chaddr(client))
     assert answer.message.message_type == c.ACK

@@ -45,7 +45,7 @@ def claimed(count: int, config: NodeConfig = CONFIG, **faults: float) -> Virtual
 def offered(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
     offers = swarm.client_sends(node, message(c.DISCOVER, client))
     if not offers:  # those that are asked about the client do not answer, or late
-        swarm.run_for(0.3)
+        swarm.run_for(0.8)
         offers = [swarm.answers[-1].message]
     return offers[0].yiaddr
 

@@ -42,7 +42,7 @@ def client_of(swarm, *not_known_to):
 
 
 def lease(swarm, node, client):
-    address = offered(swarm, node, client)
+    address = offered(swarm, node, client, within_s=0.8)
     (ack,) = swarm.client_sends(node, message(c.REQUEST, client, 1, o50=address, o54=SERVER_ID))
     assert (ack.message_type, ack.yiaddr) == (c.ACK, address)
     return address

@@ -21,9 +21,9 @@ from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
 from ..state.peers import Peers
-from .pending_requests import PendingRequests
+from .pending_requests import SLOW_ROUND_TRIP_S, PendingRequests
 
-DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client stays queued
+DELAYS_S = (0.08, 0.08, SLOW_ROUND_TRIP_S)  # timeout of each attempt; afterwards the client stays queued
 MAX_LOANS: Final = 1024  # pending requests
 LENDERS: Final = 2  # peers tried in turn for one client
 EXHAUSTED_S: Final = 10.0  # how long a peer without free addresses is skipped

@@ -31,9 +31,9 @@ from ..state.leases import SHORTEST_GRANT_S
 from ..state.limits import RateLimiter
 from .address_borrowing import AddressBorrowing
 from .client_directory import ClientDirectory
-from .pending_requests import PendingRequests
+from .pending_requests import SLOW_ROUND_TRIP_S, PendingRequests
 
-DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client is offered a new address
+DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt
 MAX_LOOKUPS: Final = 1024  # pending lookups
 # Rate limit of multicast lookups, which stand in for an incomplete client directory.
 MULTICASTS_PER_S: Final = 5.0
@@ -48,7 +48,7 @@ class _Query:
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
     ``was_redirected``: a registrar has named the node that probably serves the client.
     ``was_multicast``: any peer may report the lease, and the others stay silent.
-    ``retried_until``: until when a partner may be probing the candidate.
+    ``retried_until``: until when a partner may be probing the candidate. ``sent_at``: of the last attempt.
     """
 
     request: Message
@@ -60,6 +60,7 @@ class _Query:
     was_redirected: bool = False
     was_multicast: bool = False
     retried_until: float = -math.inf
+    sent_at: float = -math.inf
 
 
 class Lookup(Component):
@@ -166,6 +167,7 @@ class Lookup(Component):
 
     def _send(self, query: _Query, attempt: int, now: float) -> None:
         request, address, is_first = query.request, query.address, attempt == 1
+        query.sent_at = now
         if address is not None:
             if len(query.queried) == 1:
                 query.queried += self._likely_replicas(address, query.queried[0], now, is_first=is_first)
@@ -199,8 +201,11 @@ class Lookup(Component):
         owner = self._peers.get(query.queried[0]) if query.address is not None else None
         if owner is not None and may_be_upgrading(owner, now) and query.request.message_type == DISCOVER:
             return  # the client retransmits, and so keeps its address
+        key, answered_by = (query.request.xid, query.request.chaddr), query.sent_at + SLOW_ROUND_TRIP_S
         if now < query.retried_until:
-            self.pending.put((query.request.xid, query.request.chaddr), query, now, len(DELAYS_S))
+            self.pending.put(key, query, now, len(DELAYS_S))
+        elif now < answered_by and any(node not in self._peers.partners for node in query.queried):
+            self.pending.wait_until(key, query, answered_by)  # a partner would have replicated the lease
         else:
             self._resolve(query, None)
 
@@ -234,6 +239,8 @@ class Lookup(Component):
         query = self.pending.get(key)
         if query is None or peer.address not in query.queried or query.address not in (None, message.address):
             return False
+        if not message.address and query.was_redirected and message.owner in query.queried:
+            return True  # the reply to a retransmission
         if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
             query.was_redirected, query.queried = True, (message.owner,)
             self.pending.put(key, query, now)

@@ -10,6 +10,8 @@ from ..state.timers import Timed, Timers
 K = TypeVar("K", bound=Hashable)
 Q = TypeVar("Q")
 
+SLOW_ROUND_TRIP_S = 0.6  # several radio hops under load
+
 
 class PendingRequests(Timed, Generic[K, Q]):
     """A bounded table of unanswered peer requests.
@@ -54,6 +56,11 @@ class PendingRequests(Timed, Generic[K, Q]):
         self._pending[key] = (query, attempt)
         self._due.set(key, now + self._delays_s[attempt - 1])
         self._send(query, attempt, now)
+
+    def wait_until(self, key: K, query: Q, until: float) -> None:
+        """Keep a request that has timed out pending, without sending it again."""
+        self._pending[key] = (query, len(self._delays_s))
+        self._due.set(key, until)
 
     def take(self, key: K) -> None:
         """Remove a peer request and cancel its retries."""
