@@ -153,6 +153,21 @@ def test_ipv4_peers_have_mapped_addresses(has_ipv6: bool, monkeypatch: pytest.Mo
         assert [(each.data, each.source, each.multicast) for each in port.receive()] == [(b"hello", LOOPBACK, False)]
 
 
+def test_the_routed_port_sends_from_the_named_address_or_the_one_that_was_called() -> None:
+    number, named = free_port(), LOOPBACK[:-1] + b"\x07"
+    with closing(RoutedPort(number)) as port, selectors.DefaultSelector() as selector:
+        selector.register(port.socket, selectors.EVENT_READ)
+
+        def source_for(destination: bytes) -> bytes:
+            port.send(f.SendUnicast(b"hello", destination))
+            selector.select(10)
+            return port.receive()[0].source
+
+        port.send_from([named])
+        assert source_for(LOOPBACK[:-1] + b"\x35") == named  # so 127.0.0.7 has called 127.0.0.53
+        assert source_for(named) == LOOPBACK[:-1] + b"\x35"
+
+
 def test_peers_are_addresses_or_names() -> None:
     hosts = ("10.2.0.2", "fd00::2", "[fd00::3]", "dhcp2", "DHCP-2.example.org.", "lan_ddhcp_1")
     arguments = [word for host in hosts for word in ("--peer", host)]

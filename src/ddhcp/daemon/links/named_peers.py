@@ -6,7 +6,7 @@ import math
 import socket
 from collections.abc import Callable, Iterable
 from functools import partial
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
 from ...settings.peer_hosts import bare_host
@@ -43,9 +43,13 @@ def _is_unicast(address: IPv6Address) -> bool:
     return not plain.is_multicast and not plain.is_unspecified
 
 
-def _is_own(address: bytes) -> bool:
+def _plain(address: bytes) -> IPv4Address | IPv6Address:
     parsed = IPv6Address(address)
-    plain = parsed.ipv4_mapped or parsed
+    return parsed.ipv4_mapped or parsed
+
+
+def _is_own(address: bytes) -> bool:
+    plain = _plain(address)
     return plain.is_loopback or interface_with_address(plain.packed) is not None
 
 
@@ -88,6 +92,11 @@ class NamedPeers:
         """The known addresses without this machine's own, so that all nodes can share one list. Raises OSError."""
         found = {address for host in self._hosts.values() for address in host.addresses}
         return tuple(sorted(address for address in found if not _is_own(address)))
+
+    def own_addresses(self) -> Addresses:
+        """The known addresses that an interface of this machine has, but for loopback ones. Raises OSError."""
+        found = {address for host in self._hosts.values() for address in host.addresses}
+        return tuple(address for address in found if _is_own(address) and not _plain(address).is_loopback)
 
     def unresolved(self) -> tuple[str, ...]:
         """Each name whose latest lookup failed, with the reason."""

@@ -254,6 +254,8 @@ class PeerLinks:
         self._refresh_port()
         self._named.run(now)
         peers = self._named.addresses()
+        if self._port is not None:
+            self._port.send_from(self._named.own_addresses())
         if peers != self._reported_peers:
             self._reported_peers = peers
             self._feed(e.PeersNamed(peers), now)

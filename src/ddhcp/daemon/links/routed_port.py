@@ -1,20 +1,30 @@
 """The UDP port for peers that are reached by address, over IPv4 or IPv6.
 
-The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2).
+The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2). Firewalls admit the addresses that the operator has
+named, which the kernel would not choose as sources on a host with several.
 """
 
 from __future__ import annotations
 
 import errno
 import socket
+import struct
+from collections import OrderedDict
+from collections.abc import Iterable
 from typing import Final
 
 from ...core.effects import SendUnicast
 from ...core.events import SwarmReceived
+from ...core.state.limits import remember
 from .server_link import IPV4_MAPPED, PeerReceiver, open_socket, prepare_socket
 
 _IP_MTU_DISCOVER: Final = 10  # <linux/in.h>
 _IP_PMTUDISC_DONT: Final = 0
+_IP_PKTINFO: Final = 8
+_IN_PKTINFO: Final = struct.Struct("@4x4s4x")  # ip(7): interface index, local address, destination
+_IN6_PKTINFO: Final = struct.Struct("@16s4x")  # RFC 3542 6.1: local address, interface index
+_CONTROL_SIZE: Final = 256  # a timestamp and both of these
+MAX_CALLERS: Final = 256  # the least recent are forgotten
 
 
 class RoutedPort:
@@ -32,29 +42,67 @@ class RoutedPort:
         try:
             # Routers may fragment: tunnels between sites often lose the ICMP errors of path MTU discovery.
             self.socket.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DONT)
+            self.socket.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            if self._has_ipv6:
+                self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             self.socket.bind(("", port))
         except OSError:
             self.socket.close()
             raise
         self._incoming = PeerReceiver(is_ipv4=not self._has_ipv6)
+        self._named: dict[bool, bytes] = {}  # this machine's address in ``swarm.peers``, by "is IPv4"
+        self._called_at: OrderedDict[bytes, bytes] = OrderedDict()  # this machine's address, by the peer that used it
+
+    def send_from(self, addresses: Iterable[bytes]) -> None:
+        """Use the first of these addresses of each family as the source for peers that have not called yet."""
+        self._named = {address.startswith(IPV4_MAPPED): address for address in sorted(addresses, reverse=True)}
 
     def receive(self) -> list[SwarmReceived]:
         """Read a batch of pending datagrams. Raises OSError."""
-        return self._incoming.receive_from(self.socket, is_multicast=False)
+        called_at = self._next_destination()
+        events = self._incoming.receive_from(self.socket, is_multicast=False)
+        if events and called_at:
+            remember(self._called_at, events[0].source, called_at, MAX_CALLERS)
+        return events
+
+    def _next_destination(self) -> bytes:
+        """Return the address to which the first pending datagram was sent. Greetings come singly, and are repeated."""
+        try:
+            control = self.socket.recvmsg(0, _CONTROL_SIZE, socket.MSG_PEEK)[1]
+        except (BlockingIOError, ConnectionRefusedError):
+            return b""
+        for level, kind, data in control:
+            if (level, kind) == (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO):
+                return bytes(_IN6_PKTINFO.unpack(data)[0])
+            if (level, kind) == (socket.IPPROTO_IP, _IP_PKTINFO):
+                return IPV4_MAPPED + bytes(_IN_PKTINFO.unpack(data)[0])
+        return b""
 
     def send(self, effect: SendUnicast) -> None:
         """Send a datagram to the same port of a peer. Raises OSError."""
+        is_ipv4 = effect.destination.startswith(IPV4_MAPPED)
         if self._has_ipv6:
             host = socket.inet_ntop(socket.AF_INET6, effect.destination)
-        elif effect.destination.startswith(IPV4_MAPPED):
+        elif is_ipv4:
             host = socket.inet_ntoa(effect.destination[len(IPV4_MAPPED) :])
         else:
             raise OSError(errno.ENETUNREACH, "the kernel has no IPv6")
-        self.socket.sendto(effect.data, (host, self._port))
+        source = self._called_at.get(effect.destination) or self._named.get(is_ipv4)
+        try:
+            self.socket.sendmsg([effect.data], [_source_option(source)] if source else [], 0, (host, self._port))
+        except OSError:
+            self._called_at.pop(effect.destination, None)  # this machine may have lost that address
+            raise
 
     def close(self) -> None:
         """Close the socket."""
         self.socket.close()
+
+
+def _source_option(address: bytes) -> tuple[int, int, bytes]:
+    if address.startswith(IPV4_MAPPED):
+        return socket.IPPROTO_IP, _IP_PKTINFO, _IN_PKTINFO.pack(address[len(IPV4_MAPPED) :])
+    return socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, _IN6_PKTINFO.pack(address)
 
 
 def describe_port_error(port: int, error: OSError) -> str:
