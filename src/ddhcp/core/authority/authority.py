@@ -75,28 +75,21 @@ class Authority(Component):
         elif replicas.epoch:
             return states.UNCLAIMED
 
-        # Without a partner the blocks stay open, or the node would claim more. ``Eligibility`` stops its offers.
-        if context.is_muted:
-            return states.STORE_FAILED
         # Rule 11. This node hangs and is declared down; the partner leases its free addresses; after a power cut
         # this node boots first, and would lease them again. A clone would do the same to its original.
-        if not standing.allocates or context.transport.is_checking:
+        # A node without a partner is never muted, or it would claim more blocks. ``Eligibility`` stops its offers.
+        if not standing.allocates or context.transport.is_checking or context.is_muted:
             return states.UNCONFIRMED
         # Rule 1. While this node was away, a member declared it down and took over its free addresses.
-        if replicas.syncing_since is not None:
+        if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
         if not is_claimed:
             return states.NEVER_CLAIMED
-        if not replicas.has_active(SELF):
-            return states.JOINING
         # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
         if self._times.is_recovering(replicas, SELF, now):
             return states.RECOVERING
-        if replicas.unknown_leases_until is not None:
-            return states.UNKNOWN_LEASES
-        if replicas.adopted_at is not None:
-            return states.AWAITING_CONSENT
-        return states.NORMAL
+        is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
+        return states.HELD if is_held else states.NORMAL
 
     def is_held(self, index: BlockIndex) -> bool:
         """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
@@ -120,8 +113,8 @@ class Authority(Component):
             return self._standing.ends_at
         if state is states.RECOVERING:
             return self._times.recovered_at(replicas, SELF)
-        if state is states.UNKNOWN_LEASES:
-            return replicas.unknown_leases_until or now
+        if state is states.HELD and replicas.unknown_leases_until is not None:
+            return replicas.unknown_leases_until
         if state.is_allocating and block is not None and block.state is BlockState.CLAIMED:
             return self._claim_ends_at(block)
         return math.inf
@@ -212,14 +205,15 @@ class Authority(Component):
 
     def _may_bind(self, address: Address, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
-        if self._leases.allocator(address) == SELF and (state.is_allocating or state.is_held):
+        if self._leases.allocator(address) == SELF and (state.is_allocating or state is states.HELD):
             return True
         return self.is_reserved_everywhere(address, self._replica_sets.at(address))
 
     def may_have_unknown_lease(self, address: Address, now: float) -> bool:
         """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
         state = self.state(self._context.pool.index_of(address), now)
-        return state is states.UNKNOWN_LEASES and self._leases.is_unbound(address)
+        has_outsider = state is states.HELD and self._replica_sets.at(address).unknown_leases_until is not None
+        return has_outsider and self._leases.is_unbound(address)
 
     # --- reservations -----------------------------------------------------------------------------
 

@@ -15,14 +15,13 @@ NOT_SERVING: Final = "not serving"  # requests go to the node that announces the
 class AuthorityState:
     """One row of the table: the ``service`` in a block, its ``reason``, what that means, and what ends it."""
 
-    __slots__ = ("ends", "is_allocating", "is_held", "is_serving", "meaning", "reason", "service")
+    __slots__ = ("ends", "is_allocating", "is_serving", "meaning", "reason", "service")
 
-    def __init__(self, service: str, reason: str, meaning: str, ends: str, is_held: bool = False) -> None:
+    def __init__(self, service: str, reason: str, meaning: str, ends: str) -> None:
         self.service = service
         self.reason = reason
         self.meaning = meaning
         self.ends = ends
-        self.is_held = is_held  # by the block's owner, which refuses its free addresses instead of referring to a peer
         self.is_allocating = service == ALLOCATING
         self.is_serving = service in (ALLOCATING, RENEWING_ONLY)
 
@@ -46,42 +45,30 @@ UNCLAIMED: Final = AuthorityState(
 RIVAL_CLAIM: Final = AuthorityState(
     NOT_SERVING, "rival-claim", "a node outside the replica set claims the block", "the merge of both sets"
 )
-STORE_FAILED: Final = AuthorityState(
-    RENEWING_ONLY,
-    "store-failed",
-    "this failover partner cannot commit, and renews what its stored rows cover",
-    "a commit",
-)
 UNCONFIRMED: Final = AuthorityState(
-    RENEWING_ONLY, "unconfirmed", "this node's standing allows no allocation, or it is checking for a clone",
-    "what ends that standing",
+    RENEWING_ONLY, "unconfirmed",
+    "this node's standing allows no allocation, it is checking for a clone, or it is a partner that cannot commit",
+    "what ends that standing, or a commit",
 )  # fmt: skip
 SYNCING: Final = AuthorityState(
-    RENEWING_ONLY, "syncing", "this node may have been absent, so its free addresses may have changed",
-    "a comparison with all reachable members",
+    RENEWING_ONLY, "syncing", "this node may have been absent or has just joined, so it may lack records",
+    "a comparison with the members",
 )  # fmt: skip
 NEVER_CLAIMED: Final = AuthorityState(
     RENEWING_ONLY, "never-claimed", "the block is stored for single leases, and has no allocator", "a claim"
-)
-JOINING: Final = AuthorityState(
-    RENEWING_ONLY, "joining", "this node may lack records of the block", "a comparison with all members"
 )
 RECOVERING: Final = AuthorityState(
     RENEWING_ONLY, "recovering", "this node has lost its disk, and with it leases that no replica had stored",
     "the lead time",
 )  # fmt: skip
-UNKNOWN_LEASES: Final = AuthorityState(
-    RENEWING_ONLY, "unknown-leases", "held: a node that was no replica may have leased addresses in the block",
-    "a merge with that node, or a lease time", is_held=True,
-)  # fmt: skip
-AWAITING_CONSENT: Final = AuthorityState(
-    RENEWING_ONLY, "awaiting-consent", "held: the block was adopted, and may be in use beyond a partition",
-    "the consent of its arbiters and its former owner", is_held=True,
+HELD: Final = AuthorityState(
+    RENEWING_ONLY, "held", "a node that was no replica may have leased addresses here, or the block was adopted",
+    "a merge with that node or a lease time; the consent of the arbiters and the former owner",
 )  # fmt: skip
 NORMAL: Final = AuthorityState(ALLOCATING, "normal", "none of the above", "")
 
 # For the manual, in the order in which ``Authority.state`` tests them.
 STATES: Final = [
-    NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, STORE_FAILED, UNCONFIRMED, SYNCING,
-    NEVER_CLAIMED, JOINING, RECOVERING, UNKNOWN_LEASES, AWAITING_CONSENT, NORMAL,
+    NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, UNCONFIRMED, SYNCING, NEVER_CLAIMED,
+    RECOVERING, HELD, NORMAL,
 ]  # fmt: skip

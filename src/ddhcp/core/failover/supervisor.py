@@ -9,6 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
+from ..authority.states import HELD
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
 from ..ownership.own_blocks import OwnBlocks
@@ -176,7 +177,7 @@ class Supervisor(Component):
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
         state = self._authority.review(replicas.index, now)
         due = [self._authority.ends_at(replicas.index, now)]
-        if not state.is_allocating and not state.is_held:
+        if not state.is_allocating and state is not HELD:
             return due[0]
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
         due.append(self._takeover.inherit(replicas, now))
