@@ -7,13 +7,15 @@ from dataclasses import replace
 import pytest
 from test_api import Host
 from test_service_health import configure, problems
-from test_shared_config import Cluster
+from test_shared_config import KEYED, Cluster
 from test_shared_reservations import PRINTER
 
+from ddhcp.core import dotted
 from ddhcp.core.views import ReplicaPeerView
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.api.redundancy import new_ranges_warning
+from ddhcp.daemon.runtime.deferred import Deferred
 from support.virtual_lan import VirtualLan
 
 
@@ -79,6 +81,27 @@ def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted(monkeypat
     assert "warning" in cluster.run(0, "config-set", values={"ranges": "10.0.3.10-10.0.3.99"}, dry_run=True)
     partner_is("down", "partner-down")
     assert edit("10.0.5.10-10.0.5.99") is None
+
+
+def test_reserve_warns_of_just_the_addresses_that_a_stopped_partner_leases_if_it_returns_alone():
+    lan = VirtualLan(keys=KEYED.keys)
+    lan.arrive(20)
+    lan.stop(1)
+    host, warned = Host(lan, 0), set()
+    for address in set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()):
+        arguments = {"command": "reserve-host", "mac": PRINTER, "address": dotted(address), "dry_run": True}
+        answer = host.api.answer(arguments)
+        while isinstance(answer, Deferred):
+            lan.run_for(0.25)
+            host.api.cluster.run(lan.now)
+            answer = answer.unwrapped()
+        if f"takes {dotted(address)} for free" in answer.get("warning", ""):
+            warned.add(address)
+    lan.partition()
+    lan.start(1)
+    clients = lan.arrive(100, at=1)
+    assert len(warned) >= 8
+    assert {lan.held[client] for client in clients} == warned
 
 
 def test_a_reserved_address_in_a_free_block_is_not_said_to_be_refused():

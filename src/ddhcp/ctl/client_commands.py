@@ -23,6 +23,8 @@ def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
         print_lines(*would, "Dry run: nothing was changed.")
     else:
         print_lines(*lines, *confirmations(reply))
+    if reply.get("warning"):
+        print_lines(f"warning: {reply['warning']}")
     return reply
 
 

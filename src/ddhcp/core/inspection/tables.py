@@ -260,6 +260,13 @@ class Inspection(Component):
         index = self._context.pool.index_of(address)
         return self._authority.owner_address(index) or NO_PEER if index in self._leases.replica_indices else NO_PEER
 
+    def allocator(self, address: Address) -> NodeIdentity:
+        """Return the peer that may lease a free address of a range, b"" if there is none."""
+        leases = self._leases
+        is_stored = address in self._context.pool and leases.has_block(self._context.pool.index_of(address))
+        is_free = is_stored and leases.plan.is_in_ranges(address) and leases.binding(address) is None
+        return leases.allocator(address) if is_free else NO_PEER
+
     def is_for_a_host(self, address: Address) -> bool:
         """Return whether ``address`` has a host reservation."""
         return self._leases.plan.reservation(address) is not None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from itertools import islice
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ from ...control_protocol.protocol import MAX_REQUEST
 from ...core import Node
 from ...dhcp import option_text
 from ...dhcp.constants import OPT_DNS
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import Settings, dhcp
 from ...settings.options import ipv6_addresses
 from ...settings.options6 import DNS_SERVERS
@@ -37,7 +37,7 @@ from .arguments import (
     string_argument,
 )
 from .health import WARNING, Problem
-from .redundancy import new_ranges_warning
+from .redundancy import is_off, new_ranges_warning, reservation_warning
 from .rows import address_text
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
@@ -96,7 +96,7 @@ class ConfigCommands:
         def confirm(edit: Edit) -> Deferred[Answer]:
             changed = change_log.difference_of(edit.before, edit.changes)
             difference = _difference(changed)
-            if _adds_ranges(changed) and (warning := new_ranges_warning(self._node.inspect.redundancy(self._clock()))):
+            if warning := self._warning(changed):
                 difference["warning"] = warning
             if dry_run:
                 return settled(difference | {"version": edit.before.version})
@@ -104,6 +104,20 @@ class ConfigCommands:
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
+
+    def _warning(self, changed: Difference) -> str | None:
+        """Say what the absence of a partner means for a change, if anything."""
+        inspect, now = self._node.inspect, self._clock()
+        if _adds_ranges(changed) and (warning := new_ranges_warning(inspect.redundancy(now))):
+            return warning
+        if not any(map(is_off, inspect.known_peers(now))):
+            return None
+        allocators = {}
+        for key, (before, after) in changed.items():
+            address = entries.reserved_address(key, after)
+            if isinstance(address, IPv4Address) and address != entries.reserved_address(key, before):
+                allocators[inspect.allocator(Address(int(address)))] = str(address)
+        return reservation_warning(inspect.redundancy(now), allocators)
 
     def _count_clients(self, edit: Edit) -> Deferred[int]:
         if edit.configurations is None or not may_take_addresses(edit.changes):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from shlex import quote
 
 from ...console.durations import duration
@@ -11,6 +11,7 @@ from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
+from ...primitives.identifiers import NodeIdentity
 from .health import WARNING, Problem, listed
 from .rows import address_text
 
@@ -75,6 +76,17 @@ def new_ranges_warning(view: RedundancyView) -> str | None:
     if any(peer.is_running for peer in absent):
         return f"{warning}."
     return f"{warning} or, if it is off, you run `ddhcpctl peer-down {quote(label(absent[0]))}`."
+
+
+def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, str]) -> str | None:
+    """Warn if a stopped partner has kept an address that is reserved now. ``allocators``: an address of each."""
+    for peer in view.peers:
+        if peer.phase == STOPPED.name and peer.address in allocators:
+            return (
+                f"{label(peer)} is stopped, and takes {allocators[peer.address]} for free. It may lease that address "
+                "if it starts without contact to this node. An address outside the ranges is always safe."
+            )
+    return None
 
 
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:

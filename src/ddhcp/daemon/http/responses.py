@@ -393,7 +393,7 @@ _OUTCOME = {  # absent after a dry run
     ),
 }
 _CONSEQUENCES = {
-    "warning": string("Why new addresses may be unusable for now"),
+    "warning": string("What the absence of a partner means for the change"),
     "clients_affected": unsigned("Running leases whose address the change takes away"),
 }
 CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, **_CONSEQUENCES)
@@ -402,6 +402,7 @@ IMPORTED = with_optional(
     record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
     labelled=_LABELLED,
     **_OUTCOME,
+    **_CONSEQUENCES,
 )
 CHANGE_LOG = response(
     version=unsigned("Current version of the shared configuration"),
@@ -494,6 +495,7 @@ _BLOCKING_LEASE = record(address=ipv4(), mac=MAC, hostname=nullable(string()), e
 SHARED_HOSTS = with_optional(
     record(**_DIFFERENCE["properties"], shared=_SHARED_HOSTS),
     **_OUTCOME,
+    **_CONSEQUENCES,
     blocked_by=nullable(_BLOCKING_LEASE),
     labelled=_LABELLED,
 )
