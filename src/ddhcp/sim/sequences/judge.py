@@ -8,14 +8,20 @@ from dataclasses import dataclass
 from ..addresses import as_text
 from ..observer import Observer
 
+REPLICATED_S = 20.0  # after a renewal
+
 
 @dataclass(slots=True)
 class Promise:
-    """A lease as its client knows it. ``stored_by``: the servers that acknowledged it, or said that they had all."""
+    """A lease as its client knows it.
+
+    ``stored_until``: its expiry at each server that acknowledged it, or said that it had all leases.
+    """
 
     chaddr: bytes
     until: float
-    stored_by: set[int]
+    granted_at: float
+    stored_until: dict[int, float]
 
 
 class Judge:
@@ -40,15 +46,15 @@ class Judge:
         """
         self.is_blind = True
 
-    def acknowledged(self, address: int, chaddr: bytes, until: float, servers: set[int]) -> None:
+    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int) -> None:
         """Record an ACK, and check that no other client holds the address."""
-        held = self.leases.get(address)
-        if held is not None and held.until > self._observer.engine.now:
+        held, now, stored_until = self.leases.get(address), self._observer.engine.now, {server: until}
+        if held is not None and held.until > now:
             if held.chaddr == chaddr:
-                held.until, held.stored_by = until, servers if until > held.until else servers | held.stored_by
-                return
-            self._harm("P2", f"{as_text(address)} is leased to two clients", address)
-        self.leases[address] = Promise(chaddr, until, servers)
+                stored_until = held.stored_until | stored_until
+            else:
+                self._harm("P2", f"{as_text(address)} is leased to two clients", address)
+        self.leases[address] = Promise(chaddr, until, now, stored_until)
 
     def dropped(self, address: int, chaddr: bytes) -> None:
         """Record that a client has stopped using an address."""
@@ -59,19 +65,21 @@ class Judge:
         """Record that all servers say that they store each other's leases."""
         self.misled.clear()
         for lease in self.leases.values():
-            if lease.stored_by:
-                lease.stored_by = set(servers)
+            if lease.stored_until and self._observer.engine.now > lease.granted_at + REPLICATED_S:
+                lease.stored_until = dict.fromkeys(servers, lease.until)
 
     def disk_lost(self, server: int) -> None:
         """Record that a server no longer stores what it has acknowledged."""
         self.misled.add(server)
         for lease in self.leases.values():
-            lease.stored_by.discard(server)
+            lease.stored_until.pop(server, None)
 
     def unanswered(self, address: int, chaddr: bytes, servers: Iterable[int]) -> None:
         """Check a client whose request for its running lease has reached these servers in vain."""
-        lease = self.leases.get(address)
-        if lease is not None and lease.chaddr == chaddr and (storing := lease.stored_by.intersection(servers)):
+        lease, now = self.leases.get(address), self._observer.engine.now
+        if lease is None or lease.chaddr != chaddr:
+            return
+        if storing := [server for server in servers if lease.stored_until.get(server, now) > now]:
             self._harm("P1", f"{as_text(address)} is not renewed, although n{min(storing)} has stored it", address)
 
     def waits(self, text: str) -> None:

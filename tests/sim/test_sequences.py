@@ -1,0 +1,66 @@
+"""Partners keep their promises in every short sequence of events, and the judge notices if they do not."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from ddhcp.core.authority.authority import Authority
+from ddhcp.core.authority.partners import Partners
+from ddhcp.core.authority.standing import Standing
+from ddhcp.sim.sequences.search import play_one, play_sample
+from ddhcp.sim.sequences.stage import LAYOUTS
+
+HARD = [
+    ("routed", "stop1 cut-sync cut-lan start1 time"),
+    ("cable-never", "stop-all cut-sync start0 start1"),
+    ("cable", "crash1 peer-down@0 time cut-sync start1"),
+    ("one-link-never", "stop1 crash0 start1 peer-down@1 time"),
+    ("one-link", "stop1 reserve reserve start1"),
+    ("one-link", "crash1 clone1 start-blocked1"),
+    ("one-link", "crash1 time"),
+]
+
+
+@pytest.mark.parametrize(("layout", "events"), HARD)
+def test_hard_sequences(layout: str, events: str) -> None:
+    assert play_one(LAYOUTS[layout], events.split()).violations == []
+
+
+def serves_nothing_after_a_stop(authority, address, now, node_for=Authority.node_for):
+    return None if authority._standing.is_back_from_stop else node_for(authority, address, now)
+
+
+def nothing(*_):
+    return None
+
+
+@pytest.mark.parametrize(
+    ("promise", "layout", "events", "broken"),
+    [
+        ("P1", "routed", "stop1 cut-sync cut-lan start1", (Authority, "node_for", serves_nothing_after_a_stop)),
+        ("P2", "cable", "crash1 peer-down@0 time cut-sync start1", (Partners, "outranks", nothing)),
+        ("P3", "one-link", "stop1 start1", (Standing, "become_current", nothing)),
+    ],
+)
+def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monkeypatch) -> None:
+    monkeypatch.setattr(*broken)
+    assert any(f" {promise} " in each for each in play_one(LAYOUTS[layout], events.split()).violations)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_every_sequence_of_two_events(layout: str) -> None:
+    command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert int(result.stdout.split()[1]) > 50
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_sample_with_three_servers(layout: str) -> None:
+    outcomes = [play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed) for seed in range(4)]
+    assert [(each.events, each.violations) for each in outcomes if each.violations] == []
