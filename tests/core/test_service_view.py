@@ -159,6 +159,7 @@ def test_both_servers_know_the_contested_addresses_until_the_clients_renew(joine
     for client in losers:
         assert lan.renew([client], at=1) == {0}
         lan.exchange(c.DISCOVER, client)
+    lan.run_for(1)  # the server whose turn it is not answers later
     assert not any(view.contested for view in views(lan))
 
 

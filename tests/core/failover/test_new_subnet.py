@@ -28,8 +28,8 @@ class GrowingLan(VirtualLan):
             self.sent.append((number, effect))
         super()._perform(number, effect)
 
-    def client_sends(self, number, message):
-        self.feed(number, e.DhcpReceived(self.link, message.encode(), 0, 0xFFFFFFFF))
+    def client_sends(self, number, message, destination):
+        self.feed(number, e.DhcpReceived(self.link, message.encode(), 0, destination))
 
     def add_subnet(self, vlan):
         """Add a range of ten addresses on a new link, at one server after the other."""
