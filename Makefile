@@ -23,7 +23,7 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 
 .PHONY: evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: compiled test-all test-slow test-network test-packages test-compiled
+.PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -119,16 +119,20 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 
 test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
 
-test-slow: test-network test-packages ## run only the tests marked slow (as root)
+test-slow: test-network test-emulated test-packages ## run only the tests marked slow (as root)
 
 # These need no build, so .ci/run compiles while they wait for their timers.
 test-network: venv-dev build/automation.stamp
 	@tools/unpack test slow
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" tests/netns --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
 
+test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds or WireGuard, under an emulated kernel
+	@tools/unpack test
+	@$(BIN)/python -m pytest tests/emulated $(PYTEST_ARGS)
+
 test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) -m "slow and not netns" $(PYTEST_ARGS)
+	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS)
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore tests/netns $(PYTEST_ARGS)
 	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
