@@ -36,6 +36,7 @@ NOT_RUN = {
     "make build/kea.stamp": "it downloads Kea for the benchmarks",
     "make compiled": CI_BEFORE,
     "make test-compiled": CI_AFTER,
+    "make test-emulated": "CI runs it beside the tests",
     "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "compiling takes minutes",
     "make evaluation": f"{TOO_SLOW}tests/sim",
     "make fuzz": f"{TOO_SLOW}tests/fuzz",
