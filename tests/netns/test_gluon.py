@@ -43,12 +43,12 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
     assert address.startswith(("10.0.4.", "10.0.5.", "10.0.6.", "10.0.7."))
     assert mesh.event(client).server == "10.0.0.1"
 
-    capture, seen = mesh.capture_at_client(client), len(mesh.clients.events(client))
+    # Otherwise udhcpc would succeed by rebinding.
+    no_broadcasts = "chain in { type filter hook input priority 0; ip daddr 255.255.255.255 drop; }"
+    run(mesh.network.require_realm(0), f"nft 'table ip test {{ {no_broadcasts}; }}'")
+    seen = len(mesh.clients.events(client))
     mesh.clients.renew(client)
     assert mesh.wait_for_event(client, ["RENEW"], PATIENCE_S, seen).address == address
-    requests = [x for x in capture.frames() if x[12:14] == b"\x08\x00" and x[36:38] == b"\0\x43"]
-    capture.close()
-    assert {x[:6].hex(":") for x in requests} == {NEXT_NODE_MAC}, "it did not have to rebind"
     assert NEXT_NODE_MAC in run(mesh.clients.namespace(client), "ip neighbour show 10.0.0.1")
 
     mesh.clients.release(client)

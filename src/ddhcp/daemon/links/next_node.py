@@ -44,7 +44,8 @@ class NextNode:
         if self._sockets is None and device is not None:
             with contextlib.suppress(OSError):  # clients still rebind by broadcast
                 self._sockets = ClientSockets(device)
-                self._selector.register(self._sockets.udp.fileno(), selectors.EVENT_READ, self._receive)
+                for descriptor in self._sockets.descriptors:
+                    self._selector.register(descriptor, selectors.EVENT_READ, self._receive)
 
     def _has_address(self, device: Interface) -> bool:
         return any(address == self._address for address, _ in filter(None, (device.ipv4, *device.more_ipv4)))
@@ -68,6 +69,7 @@ class NextNode:
     def close(self) -> None:
         """Close the socket, if it is open."""
         if self._sockets is not None:
-            self._selector.unregister(self._sockets.udp.fileno())
+            for descriptor in self._sockets.descriptors:
+                self._selector.unregister(descriptor)
             self._sockets.close()
             self._sockets = None
