@@ -30,22 +30,15 @@ def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:
 class AddressSet:
     """An immutable set of addresses with logarithmic lookups."""
 
-    __slots__ = ("_firsts", "_recent", "spans")
+    __slots__ = ("_firsts", "spans")
 
     def __init__(self, spans: Iterable[Span] = ()) -> None:
         self.spans = merge_spans(spans)
         self._firsts = [first for first, _ in self.spans]
-        self._recent: Span = (1, 0)  # the last one that held an address; the next is likely to be near
 
     def __contains__(self, address: int) -> bool:
-        first, last = self._recent
-        if first <= address <= last:
-            return True
         at = bisect_right(self._firsts, address) - 1
-        if at < 0 or address > self.spans[at][1]:
-            return False
-        self._recent = self.spans[at]
-        return True
+        return at >= 0 and address <= self.spans[at][1]
 
     def overlaps(self, first: int, last: int) -> bool:
         """Return whether any address from ``first`` to ``last`` is in the set."""

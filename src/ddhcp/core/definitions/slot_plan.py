@@ -95,7 +95,6 @@ class SlotPlan:
         self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
         self._firsts: list[int] = []
-        self._recent: Run | None = None  # the last one that run_at() found
         wanted = self._dynamic_runs(classes, hosts)
         self._place(wanted)
         if outside := self._reserved_runs(hosts):
@@ -119,11 +118,8 @@ class SlotPlan:
 
     def run_at(self, slot: Address) -> Run | None:
         """Return the run that contains a slot."""
-        run = self._recent
-        if run is None or not run.first <= slot <= run.last:
-            at = bisect_right(self._firsts, slot) - 1
-            run = self._recent = self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
-        return run
+        at = bisect_right(self._firsts, slot) - 1
+        return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
 
     def pool_at(self, slot: Address) -> int:
         """Return the pool of a slot; 0, which serves no client dynamically, if it is in none."""
@@ -206,7 +202,7 @@ class SlotPlan:
                 at = bisect_right(firsts, first)
                 firsts.insert(at, first)
                 runs.insert(at, run.part(first, last))
-        self._runs, self._firsts, self._recent = runs, firsts, None
+        self._runs, self._firsts = runs, firsts
 
 
 def _linear_runs(first: int, last: int, length: int, pool: int, rank: int) -> list[Run]:

@@ -71,7 +71,6 @@ class AddressPlan:
         self.scope_count = len(self.scopes)
         self.scope_numbers = [ScopeNumber(number) for number in range(self.scope_count)]
         self._firsts = [first for first, _, _ in self._segments]
-        self._recent = (1, 0, HOME_SCOPE)  # the last segment that scope_at() searched
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
         self._longer = self._longer_leases()
@@ -220,12 +219,10 @@ class AddressPlan:
 
     def scope_at(self, address: Address) -> ScopeNumber | None:
         """Return the scope of an address; None if it is in none."""
-        first, last, scope = self._recent
-        if not first <= address <= last:
-            at = bisect_right(self._firsts, address) - 1
-            if at < 0:
-                return None
-            _, last, scope = self._recent = self._segments[at]
+        at = bisect_right(self._firsts, address) - 1
+        if at < 0:
+            return None
+        _, last, scope = self._segments[at]
         return scope if address <= last else None
 
     def scopes_in(self, index: BlockIndex) -> tuple[ScopeNumber, ...]:

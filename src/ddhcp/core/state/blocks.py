@@ -273,7 +273,6 @@ class BlockTable:
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.known: dict[BlockIndex, Block] = {}
-        self._recent: Block | None = None  # the last one that get() found
         self.free = FreeBlocks(pool)
         self.ours: dict[BlockIndex, Block] = {}
         self.claiming: dict[BlockIndex, Block] = {}
@@ -297,10 +296,7 @@ class BlockTable:
 
     def get(self, index: BlockIndex) -> Block | None:
         """Return the entry of address block ``index``, or None if it is FREE."""
-        block = self._recent
-        if block is None or block.index != index:
-            block = self._recent = self.known.get(index)
-        return block
+        return self.known.get(index)
 
     def state(self, index: BlockIndex) -> BlockState:
         """Return the state of address block ``index``."""
@@ -437,7 +433,7 @@ class BlockTable:
             self.counts[block.state] -= 1
 
     def _enter(self, block: Block, state: BlockState) -> None:
-        block.state, self._recent = state, None
+        block.state = state
         if state is BlockState.FREE:
             self.known.pop(block.index, None)
             self.free.add(block.index)

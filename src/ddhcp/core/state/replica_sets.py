@@ -126,7 +126,6 @@ class ReplicaSets:
         self._leases = leases
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
-        self._recent: ReplicaSet | None = None  # the last one that get() found
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
         self._dropped: dict[tuple[BlockIndex, int], None] = {}  # by block and epoch
         self.to_send: dict[BlockIndex, None] = {}
@@ -135,10 +134,7 @@ class ReplicaSets:
 
     def get(self, index: BlockIndex) -> ReplicaSet | None:
         """Return the replica set of address block ``index``, None if this node does not store the block."""
-        found = self._recent
-        if found is None or found.index != index:
-            found = self._recent = self._sets.get(index)
-        return found
+        return self._sets.get(index)
 
     def at(self, address: Address) -> ReplicaSet:
         """Return the replica set of an address in a stored block."""
@@ -194,7 +190,7 @@ class ReplicaSets:
 
     def open(self, stored: StoredReplicaSet) -> ReplicaSet:
         """Begin to keep an address block's replica set and leases in memory."""
-        replicas = self._recent = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
+        replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
         replicas.newcomers = [x.node for x in stored.members if x.node != SELF and x.state == JOINING]
         replicas.unmerged = list(stored.unmerged)
@@ -235,7 +231,7 @@ class ReplicaSets:
 
     def drop(self, index: BlockIndex) -> None:
         """Remove an address block and its lease records from memory and from the store."""
-        replicas, self._recent = self._sets.pop(index), None
+        replicas = self._sets.pop(index)
         if len(self._dropped) >= MAX_DROPPED:
             del self._dropped[next(iter(self._dropped))]
         self._dropped[index, replicas.epoch] = None
