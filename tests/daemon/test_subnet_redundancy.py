@@ -228,6 +228,30 @@ def test_mesh_nodes_have_clients_of_their_own_and_exchange_no_reports(tmp_path, 
         assert {each["name"] for each in found["findings"]} == {"no-router", "no-dns-server"}
 
 
+class TwoSites(ManagedLan6):
+    def client_link(self, number):
+        link = super().client_link(number)
+        return replace(link, address=0x0A630002) if number == 2 else link
+
+    def client_link6(self, number):
+        link = super().client_link6(number)
+        return replace(link, addresses=()) if number == 2 else link
+
+
+@pytest.mark.parametrize(("answering", "state"), [(1, "redundant"), (0, "unproven")])
+def test_a_check_proves_a_pair_at_another_site(tmp_path, monkeypatch, answering, state):
+    with contextlib.ExitStack() as resources:
+        lan = TwoSites(tmp_path, monkeypatch, resources, names=("attic", "cellar", "branch"))
+        for number in BOTH:
+            own, answer = f"10.0.0.{2 + number}", f"10.0.0.{2 + (number ^ answering)}"
+            evidence = lan.servers[number].api.cluster.evidence
+            evidence.addresses = lambda own=own: [own]
+            evidence.examine = lambda x, answer=answer: settled(Results({x.links[0]: [(answer, answer)]}, {}, lan.now))
+        lan.servers[2].ask("check")
+        compare(lan)
+        assert judged(lan, LAN, at=2)["state"] == state
+
+
 def test_a_partner_that_sends_no_report_is_proven_by_its_answer_to_the_check(lan, monkeypatch):
     attic, cellar = (server.api.cluster.evidence for server in lan.servers)
     monkeypatch.setattr(cellar, "handle_request", lambda *_: None)

@@ -138,14 +138,14 @@ class Server:
 class ManagedLan6(Lan6):
     """Two named servers with a swarm key and a lease history. The Unix time is the virtual one."""
 
-    def __init__(self, directory, patch, resources, **settings):
+    def __init__(self, directory, patch, resources, names=NAMES, **settings):
         self.servers = []
-        super().__init__(keys=KeyRing(_KEY, (_KEY,)), **settings)
+        super().__init__(len(names), keys=KeyRing(_KEY, (_KEY,)), **settings)
         patch.delenv("COLUMNS", raising=False)
         for module in (history, history_backfill, history_recorder):
             patch.setattr(module, "time", self)
-        self.servers = [Server(self, number, directory, resources) for number in range(2)]
-        for number, name in enumerate(NAMES):
+        self.servers = [Server(self, number, directory, resources) for number in range(len(names))]
+        for number, name in enumerate(names):
             self.feed(number, e.Reconfigure(replace(self.nodes[number].config, name=name)))
         self.pass_time(5)
 

@@ -61,6 +61,7 @@ class Check:
             )
 
         def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> Answer:
+            evidence.checked = dict(reports)
             states.update((peer, CHECKED) for peer in trials if peer in reports)
             return self._answer(states, trials, reports) | {"servers_left_out": len(known) - len(peers)}
 

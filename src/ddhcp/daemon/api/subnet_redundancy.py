@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -169,6 +169,17 @@ def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
     return Server(name, PROVEN, BY_CHECK if is_of_trial else BY_CLIENTS, own.heard_at)
 
 
+def _by_answers(name: str, identifiers: list[str], askers: Iterable[_Seen]) -> Server:
+    """Judge a server by its answers to the trial requests of servers with other addresses."""
+    answered = [
+        asker.tried_at
+        for asker in askers
+        if any(is_from(x, identifiers) and not is_from(x, asker.identifiers) for x in asker.answers)
+    ]
+    latest = max(answered, default=-math.inf)
+    return Server(name, PROVEN, BY_CHECK, latest) if latest > -math.inf else Server(name, UNPROVEN)
+
+
 class SubnetRedundancy:
     """Judges the subnets of ``node`` by the latest ``evidence``."""
 
@@ -212,18 +223,18 @@ class SubnetRedundancy:
                     server = Server(name, NOT_SERVING)
                 elif peer in seen:
                     server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer])
+                elif peer in partners:  # one of an older version still answers trial requests
+                    server = _by_answers(name, [node.subnets.reach.client_address(peer)], seen.values())
                 else:
-                    server = self._unreported(name, peer, list(seen.values()))
+                    server = self._elsewhere(name, peer, network, now)
                 found[network].servers.append(server)
         return found
 
-    def _unreported(self, name: str, peer: NodeIdentity, others: list[_Seen]) -> Server:
-        """Judge a server without a report. One of an older version still answers trial requests."""
-        address = [self._node.subnets.reach.client_address(peer)]
-        answered = [
-            x.tried_at for x in others if x.tried_at > -math.inf and any(is_from(y, address) for y in x.answers)
-        ]
-        return Server(name, PROVEN, BY_CHECK, max(answered)) if answered else Server(name, UNPROVEN)
+    def _elsewhere(self, name: str, peer: NodeIdentity, network: str, now: float) -> Server:
+        """Judge a server that is no partner by the last check. It may have clients of its own, as in a mesh."""
+        reports = self._evidence.checked
+        seen = {node: _Seen(x, x.subnets[network], now) for node, x in reports.items() if network in x.subnets}
+        return _by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
 
     def counts(self, now: float) -> dict[str, int]:
         """Return the status's "subnet_redundancy" object."""

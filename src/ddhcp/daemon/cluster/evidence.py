@@ -47,6 +47,7 @@ def _dated(report: Report, at: float) -> Dated:
 class Evidence:
     """Both sides of the exchange. ``reports``: those of the last round by node, this node's under ``NO_PEER``.
 
+    ``checked``: those of the last check, in which other servers than partners take part too.
     The daemon sets ``addresses``, which returns this machine's IP addresses, and ``examine``, which sends a trial's
     packets. ``problems`` returns this node's health problems.
     """
@@ -58,6 +59,7 @@ class Evidence:
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
         self.reports: dict[NodeIdentity, Dated] = {}
+        self.checked: dict[NodeIdentity, Dated] = {}
         self._report_requests: Requests[m.ReportReply] = Requests()
         self._trial_requests: Requests[m.ReportReply] = Requests(TRIAL_TIMEOUTS_S)
         self._due_at = 0.0
