@@ -23,11 +23,12 @@ from ddhcp.core.effects import (
     SaveBlock,
     SaveClaim,
     SaveLease,
+    SaveNode,
     SavePeer,
     StoreEffect,
     key_of,
 )
-from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
+from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer
 from ddhcp.store import database as store_module
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import SqliteStore
@@ -117,6 +118,16 @@ def test_stored_timestamps_are_wall_clock_time(tmp_path: Path, monkeypatch: pyte
     store.close()
     assert found.blocks == [StoredBlock(1, 10.0)]
     assert [lease.expires_at for lease in found.leases] == [250.0]
+
+
+def test_the_time_of_the_last_run_is_known_only_until_the_next_boot(tmp_path, monkeypatch) -> None:
+    with contextlib.closing(SqliteStore(tmp_path / "db")) as store:
+        store.commit([SaveNode(StoredNode(b"\1" * 16, b"\1" * 8, 1, alive_at=5.0))])
+    with contextlib.closing(SqliteStore(tmp_path / "db")) as store:
+        assert store.load().node.alive_at == pytest.approx(5.0, abs=0.1)
+    monkeypatch.setattr(store_module, "boot_id", lambda: "another boot")
+    with contextlib.closing(SqliteStore(tmp_path / "db")) as store:
+        assert store.load().node.alive_at is None
 
 
 @pytest.mark.parametrize(

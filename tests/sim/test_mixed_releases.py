@@ -108,9 +108,9 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
     assert figures.kept == figures.moved > 100
 
 
-@pytest.mark.parametrize("release", ["f7edac8"], indirect=True)
+@pytest.mark.parametrize("release", ["f7edac8", "2b0f748"], indirect=True)
 @pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
-def test_a_server_of_the_last_release_is_a_full_partner(release: str, family: str, share: float) -> None:
+def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: str, share: float) -> None:
     """Replicas (I15) and status (I18) are checked between the releases as between current servers."""
     fixed = {"older": release, "older_share": share, "nodes": 2, "clients": 12, "lease_s": 3600}
     report, _ = Campaign(family, fixed).run(0)
