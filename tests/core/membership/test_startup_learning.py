@@ -76,9 +76,14 @@ def test_a_node_with_stored_claims_does_not_wait() -> None:
     assert first_offer(swarm, 0, 10)[0] < 7
 
 
-def test_neighbours_that_start_together_wait_for_the_routes_to_the_others() -> None:
-    swarm = VirtualSwarm(2, ON_BATMAN)
-    assert 25 <= first_offer(swarm, 0, 40)[0] < 30
+@pytest.mark.parametrize("silent_s", [0, 100])
+def test_neighbours_that_start_together_wait_for_the_routes_to_the_others(silent_s) -> None:
+    swarm = VirtualSwarm(1, ON_BATMAN)
+    swarm.add(Node(ON_BATMAN, swarm.rng))
+    swarm.cut = lambda sender, receiver: swarm.now < 1000 + silent_s
+    swarm.restart(1)
+    swarm.run_for(silent_s)
+    assert 25 <= first_offer(swarm, 0, 40)[0] < 33
 
 
 @pytest.mark.parametrize("seed", range(8))

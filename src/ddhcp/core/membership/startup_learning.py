@@ -35,6 +35,7 @@ class Learning(Component):
         self._sync = sync
         self.is_running = self._context.config.learning_phase
         self._began_at = math.inf  # when the link first came up
+        self._met_at = math.inf  # when it first knew a peer
         self._check_at = math.inf
         self._asked_at = -math.inf
         self._known = (-1, 0)
@@ -58,7 +59,7 @@ class Learning(Component):
         config = self._context.config
         if self._knows_claim() or config.has_registry:
             return -math.inf
-        return self._began_at + min(config.lone_start_s, ROUTES_S if self._peers else math.inf)
+        return min(self._began_at + config.lone_start_s, self._met_at + ROUTES_S)
 
     def _latest_end(self) -> float:
         """Return when every owner has announced its claims unasked. Classic peers ignore claim requests."""
@@ -86,6 +87,8 @@ class Learning(Component):
     def _check(self, now: float) -> bool:
         """Return whether the node knows enough, and otherwise ask for what it lacks."""
         self._check_at = now + QUIET_S
+        if self._peers:
+            self._met_at = min(self._met_at, now - QUIET_S)
         before, self._known = self._known, (len(self._peers), len(self._table.known))
         if now < self._earliest_end():
             if now >= self._asked_at + POLL_S:
