@@ -16,7 +16,7 @@ from .availability import Availability
 
 MAX_WAIT_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
-KEPT_SHARE = 0.15  # of the range, which a server that stops cleanly may keep, since it may return alone
+KEPT_SHARE, KEPT_AT_LEAST = 0.15, 8  # of the range, by a server that stops cleanly, since it may return alone
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 
 
@@ -24,7 +24,7 @@ class AllocationChecker:
     """Counts the free addresses of one segment from the ACKs that servers sent.
 
     Leases that expire during an outage do not count until it is over, because a missing server may have renewed them.
-    That does not hold for one that was stopped cleanly.
+    Beside a server that was stopped cleanly, those count that began after the stop.
     """
 
     def __init__(
@@ -41,6 +41,7 @@ class AllocationChecker:
         self._timer_s = 2 * setup.longest_lease_s + 100
         self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
         self._ends_at: dict[int, float] = {}  # by address: when its last lease expires
+        self._began_at: dict[int, float] = {}  # by address: when its last client got it
         self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when that lease cannot count
         self._prolonged_to: dict[int, float] = {}  # by address: the expiry that a server assumes after a crash
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
@@ -58,9 +59,18 @@ class AllocationChecker:
             is_renewal = self._observer.engine.now < self._ends_at.get(message.yiaddr, 0.0)
             if not is_renewal or message.chaddr not in self._free_for[message.yiaddr]:
                 self._bound_since.add(message.yiaddr)
+            if not self._is_kept(message.yiaddr):
+                self._began_at[message.yiaddr] = self._observer.engine.now
             ends_at = max(self._ends_at.get(message.yiaddr, 0.0), self._observer.engine.now + message.lease_time_s)
             self._ends_at[message.yiaddr] = ends_at
             self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
+
+    def _is_kept(self, address: int) -> bool:
+        """Return whether a stopped server may store a lease of an address, and would renew it after a lone return."""
+        availability = self._availability
+        stopped_at = [availability.absent_since[number] for number in availability.stopped]
+        began_at = self._began_at.get(address, math.inf)
+        return any(began_at < at + availability.sync_s and self._free_at(address) > at for at in stopped_at)
 
     def recovered(self, host: DdhcpHost) -> None:
         """Count a start after a crash as a renewal of the leases on that disk, within ``store.renewal-slack``."""
@@ -149,7 +159,7 @@ class AllocationChecker:
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved_for(client)) is not None:
             self._observer.violation("I13", f"{text} for its reserved address {as_text(reserved)}", address=reserved)
-        elif (usable := self._usable(client, ready)) >= SLACK:
+        elif (usable := max(self._usable(client, ready), self._usable_after_stops(ready))) >= SLACK:
             example = min(sorted(self._open()), key=self._free_at)
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
             self._observer.violation("I14", f"{text}; {as_text(example)} is free", address=example)
@@ -164,8 +174,6 @@ class AllocationChecker:
             is_intact = now - self._data_lost_at() >= self._recovery_s
             if is_intact and not missing and availability.is_all_current:
                 return self._free(now - MAX_WAIT_S)  # a comparison ends every wait
-            if is_intact and availability.stopped.issuperset(missing) and availability.failed_until < self._complete_at:
-                return self._free(now - MAX_WAIT_S) - math.ceil(KEPT_SHARE * len(self._open()))
             # A restart may begin the waiting periods again, but not the timer.
             down_at = max(map(self._down_at, missing), default=0.0)
             waited_s = min(availability.stable_s, now - down_at) - availability.sync_s - MAX_WAIT_S
@@ -178,6 +186,16 @@ class AllocationChecker:
         # The survivors' share may have consisted of addresses that were not certain to be free, and so not counted.
         used = max(self._free_then - free, len(self._bound_since & self._open()))
         return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - used
+
+    def _usable_after_stops(self, ready: list[int]) -> float:
+        """Return how many addresses must be usable if all missing servers were stopped cleanly, and still count so."""
+        availability, now = self._availability, self._observer.engine.now
+        missing = {host.number for host in availability.hosts}.difference(ready)
+        is_clean = availability.stopped == missing and availability.failed_until < self._complete_at
+        if not missing or not is_clean or self._is_recovering() or not availability.are_connected(ready):
+            return 0
+        free = sum(self._free_at(x) <= now - MAX_WAIT_S and not self._is_kept(x) for x in self._open())
+        return free - len(missing) * max(KEPT_AT_LEAST, math.ceil(KEPT_SHARE * len(self._open())))
 
     def _were_lost_apart(self, missing: list[int]) -> bool:
         """Return whether the survivors had time for a takeover between one loss and the next (rule 6)."""

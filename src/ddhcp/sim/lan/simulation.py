@@ -155,6 +155,8 @@ class LanSimulation(Site):
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
         if message.message_type == c.REQUEST and client.state is ClientState.REQUESTING:
             self._continuity.selected(client, client.offered_address)
+            # The servers that are not selected must stay silent (RFC 2131 3.1).
+            servers = [x for x in servers if segment.server_address(x) == message.server_identifier] or servers
         if message.message_type == c.RELEASE:
             self._continuity.release_sent(client, servers)
         if message.message_type in (c.RELEASE, c.DECLINE):
