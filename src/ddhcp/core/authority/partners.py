@@ -217,8 +217,9 @@ class Partners(Component):
     def declare_down(self, peer: Peer, off_since: float, now: float) -> None:
         """Count a peer as down until its next message, and work out when its last unknown lease ends."""
         config, longest_s = self._context.config, self._context.longest_term_s
-        # A partner counts this node among the replicas of all its blocks, so its unknown leases are short.
-        is_short = bool(peer.partner_address) and len(self._peers.partners) <= config.replicas
+        # A partner's replicas are partners. Unless all of them can be missing, the leases that none knows are short.
+        missing = sum(other.is_unreachable for other in self._peers.partners.values() if other is not peer)
+        is_short = bool(peer.partner_address) and missing < config.replicas
         peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))

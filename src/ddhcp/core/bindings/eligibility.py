@@ -331,7 +331,8 @@ class Eligibility(Component):
         if occasion not in CLAIMS_A_LEASE or client.peer is not None:
             return False
         lease = self._leases.at(address)
-        if lease is not None and client.owns(lease) and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
+        is_running = lease is not None and lease.state is LEASED and client.owns(lease)
+        if lease is not None and is_running and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
             return False  # the latest grant is this node's, and did not answer a duplicate of this request
         if occasion is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server

@@ -100,11 +100,15 @@ class Granting(Component):
             self._publisher.report_end(holder)
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
         was_unbound = leases.binding(address) is None or (is_new and holder is not None and holder.state is KEPT)
+        # Of several ACKs for one request the client takes the first, although a later one may be shorter.
+        is_repeated = holder is not None and is_renewal and now < holder.granted_at + REPEATED_S
+        promised_until = holder.expires_at if holder is not None and is_repeated else now
         lease = leases.bind(address, key, chaddr, LEASED, now + granted_s)
         if was_unbound:
             self._begin(lease, term_s, now)
         if lease.is_pending:
             granted_s = self._limit_to_lead_time(lease, granted_s, now)
+        leases.extend(lease, promised_until)
         lease.renewed_at = lease.granted_at = now
         hostname, fqdn = (b"", None) if request is None else (request.name, request.fqdn)
         fqdn_flags = fqdn.effective_flags if fqdn is not None else -1

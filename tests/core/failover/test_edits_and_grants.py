@@ -1,0 +1,46 @@
+"""What servers with different configurations, or with different news of a client, owe that client."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from test_recovery import LEAD_S, POOL, SIZE
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.dhcp import constants as c
+from support.watched_lan import WatchedLan
+
+
+def test_a_shorter_ack_for_the_same_request_does_not_shorten_the_binding():
+    lan = WatchedLan(1, pool=POOL)
+    (client,) = lan.arrive(1)
+    lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, lease_time_s=300)))
+    assert lan.renew([client]) == {300}  # the client has taken the first ACK, and ignores this one
+    lan.run_for(1000)
+    assert lan.held[client] not in {lan.held[other] for other in lan.arrive(SIZE)}
+
+
+def test_a_server_with_another_range_leaves_a_client_to_the_partner_whose_renewal_it_has_missed():
+    lan = WatchedLan(pool=POOL, lease_time_s=300)
+    (client,) = lan.arrive(1, at=1)
+    lan.run_for(200)
+    lan.renew_by_unicast([client], at=0)
+    lan.restart(0)  # before it has passed the renewal on
+    address = lan.held[client]
+    others = (
+        AddressRange(address + 1, POOL.prefix + SIZE)
+        if address < POOL.prefix + 30
+        else AddressRange(POOL.prefix + 1, address - 1)
+    )
+    lan.edit(Policy(ranges=(others,)), at=1)
+    lan.run_for(95)
+    assert lan.kinds(c.REQUEST, client, o50=address) == {c.ACK}
+
+
+def test_the_share_of_one_of_four_partners_is_usable_a_lead_time_after_it_is_declared_down():
+    lan = WatchedLan(4, pool=replace(POOL, block_size=2), spare_leases=1)
+    lan.kill(3)
+    lan.declare_down(3, at=0)
+    lan.run_for(LEAD_S + 30)
+    assert len(lan.arrive(SIZE)) == SIZE
