@@ -155,7 +155,7 @@ DENY: Setting[_Names] = Setting(
 RELAYS: Setting[_Networks] = Setting(
     "dhcp.relays", _SOURCES, (),
     "Accepted relay agents (giaddr or link-address), in addition to those listed in subnets. While no IPv6 relay is "
-    "listed, all are accepted",
+    "listed, any IPv6 relay is accepted",
     example=["10.0.5.1"], reloadable=True,
 )  # fmt: skip
 RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
@@ -244,7 +244,7 @@ NAME: Setting[str | None] = Setting(
     Text("a name"),
     None,
     "Label in logs and command output",
-    "a reservation's host name or identifier; a subnet's prefix",
+    "for a reservation, its host name or identifier; for a subnet, its prefix",
 )
 DENIED = Setting("deny", BOOLEAN, False, "Deny service to matching clients")
 

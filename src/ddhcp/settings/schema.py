@@ -299,7 +299,7 @@ STORE_PATH: Setting[str | None] = Setting(
 RENEWAL_SLACK = Setting(
     "store.renewal-slack", Seconds(0, 86400), core.DEFAULT_RENEWAL_SLACK_S,
     "Renewals within this time of a lease's last disk write are not written. After a crash, the address may stay "
-    "allocated for one extra lease time. 0 writes every renewal",
+    "allocated longer, by this time or the lease time, whichever is shorter. 0 writes every renewal",
     reloadable=True,
 )  # fmt: skip
 HISTORY = Setting(
