@@ -33,6 +33,7 @@ markdown_extensions:
 nav:
   - index.md
   - tutorial.md
+  - tutorial-mesh.md
   - Setup:
       - how-to/install.md
       - how-to/setup.md

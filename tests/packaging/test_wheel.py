@@ -30,6 +30,7 @@ PROGRAMS = {
 DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources as r; "
 DASHBOARD += "print(r.files('ddhcp').joinpath('daemon/http/static/index.html').read_text()[:15])"
 UNIT = "/etc/systemd/system/ddhcp@.service"
+SOURCES = ("src", "packaging", "setup.py", "pyproject.toml", "README.md", "LICENSE")
 
 
 @pytest.fixture
@@ -48,23 +49,36 @@ def install(machine: Machine, directory: Path, command: str) -> None:
     environment = {  # pipx, too, lets uv install where it finds it
         "HOME": "/root", "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "UV_PYTHON": "/usr/bin/python3", "PIPX_DEFAULT_PYTHON": "/usr/bin/python3",
-        "UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_NO_CONFIG": "1",
+        "UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_NO_CONFIG": "1", "UV_NO_CACHE": "1",
     }  # fmt: skip
     settings = [f"{name}={value}" for name, value in environment.items()]
     machine.run("env", "-C", str(directory), *settings, "sh", "-c", command)
 
 
-def test_the_readme_installs_the_compiled_build_with_http(machine: Machine) -> None:
+def test_the_readme_installs_a_checkout_with_dashboard_and_unit(machine: Machine) -> None:
+    (command,) = re.findall(r"^.*\bpipx install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    checkout = Path("/tmp/checkout")
+    machine.run("mkdir", str(checkout))
+    machine.run("env", "-C", str(ROOT), "cp", "-R", *SOURCES, str(checkout))
+    install(machine, checkout, command)
+    program = "/usr/local/bin/ddhcp"
+    assert machine.run(program, "--version").endswith("(pure Python)\n")
+    machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
+    machine.run("/usr/local/bin/ddhcp-install")
+    assert machine.path(UNIT).exists()
+
+
+def test_the_package_installs_the_compiled_build_with_http(machine: Machine) -> None:
     program = "/usr/bin/ddhcp"
-    (command,) = re.findall(r"^apt install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
-    install(machine, ROOT, command)
+    (command,) = re.findall(r"^apt install .*$", PAGE.read_text(), re.MULTILINE)
+    install(machine, ROOT / "dist", command)
     assert machine.run(program, "--version").endswith("(compiled)\n")
     machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
 
 
 @pytest.mark.parametrize("installer", ["pipx", "uv"])
 def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> None:
-    (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*$", PAGE.read_text(), re.MULTILINE)
+    (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*\.whl.*$", PAGE.read_text(), re.MULTILINE)
     install(machine, ROOT / "dist", command)
 
     programs = machine.path("/usr/local/bin")

@@ -1,3 +1,1 @@
-ddhcp --help
 make help
-ddhcp init --yes

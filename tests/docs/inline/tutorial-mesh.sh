@@ -1,0 +1,2 @@
+ip netns
+./network-test exec true
