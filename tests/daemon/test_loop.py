@@ -33,6 +33,7 @@ class FailingNode:
     inspect = SimpleNamespace(peers=lambda now: [])
     subnets = SimpleNamespace(reach=SimpleNamespace(has_partners=False))
     config = SimpleNamespace(policy=Policy())
+    registrations = None
 
     def __init__(self, failures: int) -> None:
         self.failures = failures

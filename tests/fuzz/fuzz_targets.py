@@ -143,6 +143,7 @@ class _Links:
 
     peers = SimpleNamespace(name="server0", is_up=True, error="", port_error="", unresolved=tuple)
     client_names = ("client0",)
+    auto = None
 
     def clients_without_policy(self) -> list[str]:
         return []
