@@ -13,6 +13,7 @@ from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
 SIZES = (10, 100, 1000)  # of the whole grid
 LOSSES = (0.0, 0.1, 0.3)
 _COLUMNS = (
+    ("packets lost", "loss", "{:.0%}"),
     ("messages per lease", "messages_per_allocation", "{:.1f}"),
     ("latency, s", "latency_p50_s", "{:.3f}"),
     ("idle packets/s", "idle_packets_per_s", "{:.2f}"),
@@ -27,7 +28,7 @@ PLOTS = (
 _INTRODUCTION = f"""\
 # Evaluation
 
-[Simulated](simulator.md) swarms of ddhcp {__version__} ("ours"), of classic nodes, and of half of each ("mixed").
+[Simulated](simulator.md) swarms of ddhcp {__version__}, of classic nodes, and of half of each ("mixed").
 Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement,
 whose results depend on the seeds and not on the machine.
 
@@ -109,16 +110,16 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
     lines = [
         _INTRODUCTION,
         *([_LARGE_SWARMS] if any(m.nodes >= LARGE for m in results) else []),
-        f"Each cell gives the range of {_seeds(results)}.", "",
-        "| nodes | clients | kind | packets lost | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
-        "| --- | --- | --- | --- |" + " --- |" * len(_COLUMNS),
+        f"Each cell gives the range over all rates of loss, and over {_seeds(results)}.", "",
+        "| nodes | clients | kind | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
+        "| --- | --- | --- |" + " --- |" * len(_COLUMNS),
     ]  # fmt: skip
-    cells: dict[tuple[int, int, str, float], list[Measurement]] = {}
+    cells: dict[tuple[int, int, str], list[Measurement]] = {}
     for m in results:
-        cells.setdefault((m.nodes, m.clients, m.kind, m.loss), []).append(m)
-    for (nodes, clients, kind, loss), cell in sorted(cells.items()):
+        cells.setdefault((m.nodes, m.clients, "ddhcp" if m.kind == "ours" else m.kind), []).append(m)
+    for (nodes, clients, kind), cell in sorted(cells.items()):
         texts = [cell_text([getattr(m, field) for m in cell], form) for _, field, form in _COLUMNS]
-        lines.append(f"| {nodes} | {clients:,} | {kind} | {loss:.0%} | " + " | ".join(texts) + " |")
+        lines.append(f"| {nodes} | {clients:,} | {kind} |  " + " | ".join(texts) + " |")
     lines += ["", *(f"![{name}](images/{stem}.svg)\n" for stem, name in PLOTS), *campaign]
     path.write_text("\n".join(lines).rstrip() + "\n")
 
