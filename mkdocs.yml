@@ -71,6 +71,7 @@ nav:
       - explanation/how-it-works.md
       - explanation/comparison.md
       - protocol.md
+      - wire-formats.md
       - performance.md
   - Development:
       - development.md
