@@ -49,7 +49,7 @@ def test_a_dry_run_of_any_change_changes_nothing(cluster, monkeypatch):
         ("POST", "/config/merge"): ("", {"toml": 'dhcp.lease-time = "1h"'}),
         ("PATCH", "/config"): ("", {"values": {"lease-time": "1h"}}),
         ("POST", "/config/restore"): ("", {"version": version}),
-        ("PATCH", "/config/entries"): ("", {"form": "subnet", "values": {"network": "10.9.0.0/24"}}),
+        ("PATCH", "/config/entries"): ("", {"form": "class", "values": {"name": "cams", "vendor-class": "axis"}}),
         ("POST", "/config/remove"): ("", {"keys": ["class phones"]}),
     }
     events, shared = [], host.shared_config.shared

@@ -165,6 +165,20 @@ def test_a_clone_of_the_survivor_replaces_its_dead_partner(a, keys):
     assert_healthy(lan, staying)
 
 
+@setups
+def test_a_clone_whose_port_forwards_late_becomes_the_partner(a, keys):
+    lan = MovingLan(keys=keys, **SETTINGS)
+    lan.arrive(10)
+    lan.kill(1 - a)
+    lan.partition()
+    lan.clone(a, onto=1 - a)
+    lan.run_for(30)
+    lan.partition(False)
+    assert len(lan.arrive(10, at=1 - a) + lan.arrive(10, at=a)) == 20
+    assert not lan.duplicates
+    assert lan.phases(0) == lan.phases(1) == ["interrupted", "normal"]
+
+
 def test_a_clone_does_not_inherit_an_earlier_outage_of_its_original():
     lan = MovingLan()
     lan.arrive(40)
