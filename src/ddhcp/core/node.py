@@ -208,6 +208,8 @@ class Node:
 
     def _finish_stop(self, now: float) -> None:
         components = self._components
+        components.handover.pass_addresses(now)
+        components.settle(now)
         if not components.supervisor.finish_stop(now):
             return
         self._has_stopped = True

@@ -115,6 +115,16 @@ def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
     assert fills_the_range(lan, 0)
 
 
+def test_a_server_that_stops_just_after_its_partner_has_died_keeps_its_free_addresses(lan, a):
+    lan.arrive(6)
+    notice(lan)
+    free = lan.nodes[a].inspect.totals().leases_free
+    lan.stopped.add(1 - a)
+    lan.stop(a)
+    lan.start(a)
+    assert lan.nodes[a].inspect.totals().leases_free >= free > KEPT
+
+
 def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresses(lan, a):
     lan.arrive(6)
     lan.stop(a)

@@ -25,6 +25,7 @@ class Handover(Component):
         self._channels = channels
         self._publisher = publisher
         self._balancer = balancer
+        self._has_passed = False
 
     def _heirs(self) -> list[Peer]:
         """Return the running nodes that replicate with this one, if all are partners that can hear a handover.
@@ -37,20 +38,25 @@ class Handover(Component):
         return peers if are_able and self._context.can_commit and not self._context.config.has_registry else []
 
     def begin(self, now: float) -> None:
-        """Give the partners what they need to serve alone, at the start of a shutdown."""
-        if heirs := self._heirs():
-            # A partner that has just died or fallen silent must be noticed, or this node would wait for it on return.
+        """Bring the partners up to date at the start of a shutdown. Their answers show that they still run."""
+        if self._heirs():
             self._replica_sets.resend_all()
             self._publisher.report_expiries(now)
+
+    def _have_answered(self, heirs: list[Peer]) -> bool:
+        return bool(heirs) and all(self._channels.has_compared(x, self._context.stopping_since) for x in heirs)
+
+    def pass_addresses(self, now: float) -> None:
+        """Pass the free addresses on once the partners have answered. One that has just died would take them along."""
+        if not self._has_passed and self._have_answered(heirs := self._heirs()):
+            self._has_passed = True
             self._balancer.hand_over(heirs, now)
 
     def complete(self) -> bool:
         """Hand over at the end of a shutdown if the partners have acknowledged everything. Returns whether it did."""
         heirs = self._heirs()
-        is_stored = self._channels.is_idle() and all(
-            self._channels.has_compared(peer, self._context.stopping_since) for peer in heirs
-        )
-        if heirs and is_stored and all(map(takes_handovers, heirs)):
+        is_stored = self._has_passed and self._channels.is_idle() and self._have_answered(heirs)
+        if is_stored and all(map(takes_handovers, heirs)):
             self._standing.hand_over()
             return True
         return False
