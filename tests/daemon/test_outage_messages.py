@@ -83,18 +83,37 @@ def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted(monkeypat
     assert edit("10.0.5.10-10.0.5.99") is None
 
 
+def answered(lan, host, command, **arguments):
+    answer = host.api.answer({"command": command, **arguments})
+    while isinstance(answer, Deferred):
+        lan.run_for(0.25)
+        host.api.cluster.run(lan.now)
+        answer = answer.unwrapped()
+    return answer
+
+
+def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():
+    lan = VirtualLan(keys=KEYED.keys)
+    lan.stop(1)
+    host = Host(lan, 0)
+
+    def is_warned(command, **arguments):
+        return "earlier reservations and lease times" in answered(lan, host, command, **arguments).get("warning", "")
+
+    assert not is_warned("config-set", values={"dns-servers": "10.0.0.53"})
+    assert is_warned("config-set", values={"lease-time": "1d"})
+    assert is_warned("config-merge", toml='[[class]]\nname = "cams"\nvendor-class = "axis"\nlease-time = "7d"')
+    assert not is_warned("reserve-host", mac=PRINTER, address="10.0.0.200")
+    assert is_warned("unreserve-host", mac=PRINTER)
+
+
 def test_reserve_warns_of_just_the_addresses_that_a_stopped_partner_leases_if_it_returns_alone():
     lan = VirtualLan(keys=KEYED.keys)
     lan.arrive(20)
     lan.stop(1)
     host, warned = Host(lan, 0), set()
     for address in set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()):
-        arguments = {"command": "reserve-host", "mac": PRINTER, "address": dotted(address), "dry_run": True}
-        answer = host.api.answer(arguments)
-        while isinstance(answer, Deferred):
-            lan.run_for(0.25)
-            host.api.cluster.run(lan.now)
-            answer = answer.unwrapped()
+        answer = answered(lan, host, "reserve-host", mac=PRINTER, address=dotted(address), dry_run=True)
         if f"takes {dotted(address)} for free" in answer.get("warning", ""):
             warned.add(address)
     lan.partition()

@@ -314,8 +314,7 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     done = "Peer {peer} is declared down."
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
-        print(f"Its free addresses are taken over in {duration(wait_s)}, when its unknown leases have expired.")
-        print("If it granted none, `ddhcpctl end-wait` takes them over now.")
+        print(f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times.")
     return found
 
 

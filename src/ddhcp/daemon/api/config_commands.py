@@ -37,7 +37,7 @@ from .arguments import (
     string_argument,
 )
 from .health import WARNING, Problem
-from .redundancy import is_off, new_ranges_warning, reservation_warning
+from .redundancy import new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
@@ -110,8 +110,10 @@ class ConfigCommands:
         inspect, now = self._node.inspect, self._clock()
         if _adds_ranges(changed) and (warning := new_ranges_warning(inspect.redundancy(now))):
             return warning
-        if not any(map(is_off, inspect.known_peers(now))):
+        if all(peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner):
             return None
+        if any(_outdates_partner(key, *values) for key, values in changed.items()):
+            return stale_partner_warning(inspect.redundancy(now))
         allocators = {}
         for key, (before, after) in changed.items():
             address = entries.reserved_address(key, after)
@@ -394,6 +396,17 @@ def _lease_time(seconds: int) -> str | None:
         return "infinite"
     units = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
     return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
+
+
+def _outdates_partner(key: str, before: str | None, after: str | None) -> bool:
+    """Return whether a change of an entry sets a lease time, or takes an address from its reservation."""
+    if entries.reserved_address(key, before) not in (None, entries.reserved_address(key, after)):
+        return True
+    old, new = (entries.try_parse(key, value) for value in (before, after))
+    if isinstance(new, Mapping):
+        names = (dhcp.LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name)
+        return any(new.get(name) != (old or {}).get(name) for name in names)
+    return key.endswith(dhcp.LEASE_TIME.name)
 
 
 def _adds_ranges(difference: Difference) -> bool:

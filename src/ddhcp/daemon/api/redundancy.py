@@ -89,6 +89,17 @@ def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, 
     return None
 
 
+def stale_partner_warning(view: RedundancyView) -> str | None:
+    """Say what follows if a missing partner does not know of a new lease time, or of a reservation's end."""
+    absent = [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
+    if not absent:
+        return None
+    return (
+        f"{labels(absent)} will go by the earlier reservations and lease times until contact returns, and may lease an "
+        "address twice by them. Do not let it serve without this node."
+    )
+
+
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
     if view.standing == DEMOTED.name and peer.is_running:
         return "It has served without this node, which renews its own leases and serves no new client."
