@@ -276,6 +276,26 @@ def test_the_check_names_a_missing_router_unless_it_is_omitted_on_purpose(lan):
     assert not [each for each in lan.servers[0].ask("check")["findings"] if FAR in each["text"]]
 
 
+@pytest.mark.parametrize(("router", "is_found"), [(0x0A140001, False), (0x0A150001, True)])
+def test_the_check_names_a_router_outside_its_subnet(lan, router, is_found):
+    lan.edit(subnets=(replace(BEHIND_RELAYS, profile=Profile(options={c.OPT_ROUTER: router.to_bytes(4)})),))
+    assert ("router-outside-subnet" in [each["name"] for each in lan.servers[0].ask("check")["findings"]]) == is_found
+
+
+def test_partners_that_cannot_replicate_are_not_redundant(lan):
+    lan.arrive(1)
+    lan.partition(splits_lan=False)
+    lan.pass_time(90)
+    assert judged(lan, LAN)["state"] == "single"
+
+
+def test_a_removed_subnet_is_no_longer_listed(lan):
+    lan.edit(subnets=(BEHIND_RELAYS,))
+    lan.edit(subnets=())
+    assert FAR not in [row["network"] for row in lan.servers[0].ask("subnets")["subnets"]]
+    assert lan.servers[0].ask("status")["subnet_redundancy"]["none"] == 0
+
+
 def test_any_number_of_checks_at_once_get_one_answer(lan):
     answers = []
     lan.servers[0].api.cluster.evidence.examine = lambda wanted: trial

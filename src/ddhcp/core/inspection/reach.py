@@ -9,7 +9,7 @@ from typing import Final
 
 from ...dhcp import constants as c
 from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
-from ..clients.subnets.network_options import addresses_in
+from ..clients.subnets.network_options import HOST_MASK, addresses_in
 from ..ipv6.prefix import address_text
 from ..pool import dotted
 from ..state.arrivals import Arrival, Arrivals
@@ -44,11 +44,15 @@ class SubnetReach:
 
 @dataclass(slots=True)
 class Told:
-    """What this node tells a subnet's clients. ``lacks_…``: there is none, and not by the operator's choice."""
+    """What this node tells a subnet's clients. ``lacks_…``: there is none, and not by the operator's choice.
+
+    ``stray_routers``: those outside the clients' network.
+    """
 
     lacks_router: bool
     lacks_dns: bool
     dns_servers: list[str]
+    stray_routers: list[str] = field(default_factory=list)
 
 
 class ReachInspection(Component):
@@ -73,6 +77,12 @@ class ReachInspection(Component):
         retired = self._peers.retired
         return [x.address for x in self._peers if x.serves(key) and not x.has_left and x.address not in retired]
 
+    def is_abandoned(self, scope: ScopeNumber) -> bool:
+        """Return whether an IPv4 subnet only remains in the pool, as nobody configures or serves it any more."""
+        is_configured = scope <= len(self._context.config.policy.subnets)
+        address = self._leases.plan.address_in(scope)
+        return not is_configured and address not in self._context.served_addresses and not self.serving(address)
+
     def subnets(self) -> list[SubnetReach]:
         """Describe the IPv4 subnets, and then the IPv6 subnets."""
         return [*self._subnets4(), *self._subnets6()]
@@ -83,6 +93,7 @@ class ReachInspection(Component):
         for scope in plan.subnet_scopes():
             network, subnet = plan.network_of(scope), plan.subnet(scope)
             is_used = any(map(plan.size_of, plan.scopes_of(scope))) or policy.hosts.count(*network.span) > 0
+            is_used = is_used and not self.is_abandoned(scope)
             found[scope] = SubnetReach(
                 str(network), subnet.name if subnet is not None else str(network), False, scope,
                 plan.address_in(scope) if is_used else None, 0 < scope <= len(policy.subnets), scope in served,
@@ -159,7 +170,10 @@ class ReachInspection(Component):
         configured = policies.node_options if own is None else {**policies.node_options, **own.profile.options}
         lacking = [code for code in (c.OPT_ROUTER, c.OPT_DNS) if code not in options and configured.get(code) != b""]
         servers = [dotted(each) for each in addresses_in(options.get(c.OPT_DNS, b""))]
-        return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers)
+        mask, inside = options.get(c.OPT_SUBNET_MASK, HOST_MASK), self._leases.plan.network_of(scope).prefix
+        routers = addresses_in(options.get(c.OPT_ROUTER, b"")) if mask != HOST_MASK else ()
+        stray = [dotted(each) for each in routers if (each ^ inside) & int.from_bytes(mask, "big")]
+        return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers, stray)
 
 
 def _add_relays(by_first_address: dict[int, SubnetReach], arrivals: Arrivals) -> None:

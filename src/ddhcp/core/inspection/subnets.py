@@ -85,12 +85,12 @@ class SubnetInspection(Component):
         return found
 
     def views(self, now: float) -> list[SubnetView]:
-        """Describe each subnet, in the order of their addresses."""
+        """Describe each subnet, in the order of their addresses. A removed one is left out once it is unused."""
         reserved: Counter[int] = Counter()
         for first, last, network in self._leases.plan.network_spans():
             reserved[network] += self._context.config.policy.hosts.count(first, last)
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
-        return [self._view(usage, reserved[usage.scope]) for usage in ordered]
+        return [self._view(x, reserved[x.scope]) for x in ordered if x.used or not self.reach.is_abandoned(x.scope)]
 
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
         context, plan, links = self._context, self._leases.plan, self._policies.links

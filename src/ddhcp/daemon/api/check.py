@@ -82,7 +82,7 @@ class Check:
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
             found += _strangers(reports)  # otherwise the reply may be a peer's
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
-            text = f"{listed(unchecked)} did not take part. Servers before version 0.5 cannot; otherwise try again."
+            text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
             found.append(Problem("not-checked", WARNING, text))
         found.sort(key=lambda problem: problem.level != FAILING)
         return {
@@ -130,6 +130,11 @@ def _lacking(offered: list[Offered]) -> Iterator[Problem]:
             "no-router", WARNING,
             f"Clients in {listed(networks)} get no router, so they reach no other network. Set `routers` in the "
             "[[subnet]], or `options.routers = []` there if it has none.",
+        )  # fmt: skip
+    if stray := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.stray_routers)):
+        yield Problem(
+            "router-outside-subnet", WARNING,
+            f"Clients cannot reach a router outside their network: {listed(stray)}. Correct `routers`.",
         )  # fmt: skip
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_dns)):
         yield Problem(

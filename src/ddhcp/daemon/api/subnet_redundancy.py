@@ -97,7 +97,7 @@ class Judgement:
 def _cause(server: Server, subnet: SubnetReach) -> str:
     name, (port, client_port) = server.name, (547, 546) if subnet.is_ipv6 else (67, 68)
     if server.state == ABSENT:
-        return f"{name} is stopped or unreachable; start it."
+        return f"{name} is stopped or unreachable; start it, or repair the server link."
     if server.state == NOT_SERVING:
         return (
             f"{name} has no client interface there: give it an address in that network, on an interface that "
@@ -200,7 +200,7 @@ class SubnetRedundancy:
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by the reports of one round."""
         node, inspect = self._node, self._node.inspect
-        partners = {peer.address: peer.is_running for peer in inspect.known_peers(now) if peer.is_partner}
+        partners = {peer.address: peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner}
         others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])

@@ -180,7 +180,9 @@ class Evidence:
             return self._trial
         served, reach = [subnet for subnet in self._used() if subnet.is_served], self._node.subnets.reach
         told = {subnet.network: reach.told(subnet) for subnet in served}
-        offered = [Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers) for network, x in told.items()]
+        offered = [
+            Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers, x.stray_routers) for network, x in told.items()
+        ]
         links = dict.fromkeys(Link(name, subnet.is_ipv6) for subnet in served for name in subnet.links)
         resolvers = dict.fromkeys(address for each in offered for address in each.dns_servers)
 

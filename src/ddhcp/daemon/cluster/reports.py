@@ -62,6 +62,7 @@ class Offered(NamedTuple):
     lacks_router: bool
     lacks_dns: bool
     dns_servers: list[str]
+    stray_routers: list[str]
 
 
 class Resolver(NamedTuple):

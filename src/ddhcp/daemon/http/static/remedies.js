@@ -41,7 +41,7 @@ const PAGES = [
   [/^config-|plans-differ/, href("changes"), "Open the changes"],
   [/^reservations-/, href("devices", "", { show: "reserved" }), "Open the reservations"],
   [/^interface-unserved|^relay-/, href("subnets"), "Open the subnets"],
-  [/dns-|no-router/, href("settings"), "Open the settings"],
+  [/dns-|no-router|router-outside/, href("settings"), "Open the settings"],
   [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
 ];
 
