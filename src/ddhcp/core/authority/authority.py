@@ -64,15 +64,14 @@ class Authority(Component):
 
         # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
-        is_claimed = block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED)
-        if block is not None and is_claimed:
+        if block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED):
             # A former member founds a new set and claims the block; this node still stores the old set, and would
             # allocate under the other set's claim.
             if block.state is BlockState.CLAIMED and not replicas.is_represented_by(block.owner_address):
                 return states.RIVAL_CLAIM
             if self._claim_ends_at(block) <= now:
                 return states.UNCLAIMED
-        elif replicas.epoch:
+        elif replicas.epoch:  # a set without one stores single leases, and no address in it has an allocator
             return states.UNCLAIMED
 
         # Rule 11. This node hangs and is declared down; the partner leases its free addresses; after a power cut
@@ -83,8 +82,6 @@ class Authority(Component):
         # Rule 1. While this node was away, a member declared it down and took over its free addresses.
         if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
-        if not is_claimed:
-            return states.NEVER_CLAIMED
         # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
         if self._times.is_recovering(replicas, SELF, now):
             return states.RECOVERING

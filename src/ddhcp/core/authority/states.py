@@ -54,9 +54,6 @@ SYNCING: Final = AuthorityState(
     RENEWING_ONLY, "syncing", "this node may have been absent or has just joined, so it may lack records",
     "a comparison with the members",
 )  # fmt: skip
-NEVER_CLAIMED: Final = AuthorityState(
-    RENEWING_ONLY, "never-claimed", "the block is stored for single leases, and has no allocator", "a claim"
-)
 RECOVERING: Final = AuthorityState(
     RENEWING_ONLY, "recovering", "this node has lost its disk, and with it leases that no replica had stored",
     "the lead time",
@@ -69,6 +66,6 @@ NORMAL: Final = AuthorityState(ALLOCATING, "normal", "none of the above", "")
 
 # For the manual, in the order in which ``Authority.state`` tests them.
 STATES: Final = [
-    NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, UNCONFIRMED, SYNCING, NEVER_CLAIMED,
-    RECOVERING, HELD, NORMAL,
+    NOT_STORED, FENCED, SETTLING, LEFT_TO_PARTNER, UNCLAIMED, RIVAL_CLAIM, UNCONFIRMED, SYNCING, RECOVERING,
+    HELD, NORMAL,
 ]  # fmt: skip
