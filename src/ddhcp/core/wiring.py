@@ -142,7 +142,9 @@ class Components(State):
         activity = self.activity = PeerActivity(self, sync, self.peer_log)
 
         # ownership: block claims
-        arbitration = self.arbitration = ClaimArbitration(self, partners, discovery, placement, persisted_claims)
+        arbitration = self.arbitration = ClaimArbitration(
+            self, standing, partners, discovery, placement, persisted_claims
+        )
         claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
         self.claims = claims
         announcer = self.announcer = Announcer(self, discovery, claims)

@@ -65,6 +65,10 @@ class Standing(Component):
         """Whether this node may claim free blocks. Partners that serve without it claim its share unasked."""
         return self.state.allocates and not self._has_handed_over and not self._context.is_muted
 
+    def knows_free_blocks(self, now: float) -> bool:
+        """Return False while leases may run in a block that this partner claimed unheard before it lost its disk."""
+        return not self._context.has_partner or now >= self._context.absence.forgotten_leases_until
+
     @property
     def may_believe(self) -> bool:
         """Whether this node may believe a silent partner's clients, which a partner it has handed over to rules out."""

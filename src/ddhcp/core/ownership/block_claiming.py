@@ -73,7 +73,8 @@ class BlockClaimer(Component):
     def _may_claim(self, now: float) -> bool:
         context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
-        return is_active and self._standing.may_claim and not self._learning.is_running
+        is_informed = not self._learning.is_running and self._standing.knows_free_blocks(now)
+        return is_active and is_informed and self._standing.may_claim
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""

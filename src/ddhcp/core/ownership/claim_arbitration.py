@@ -16,6 +16,7 @@ from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..authority.partners import Partners
+from ..authority.standing import Standing
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
@@ -40,10 +41,11 @@ class ClaimArbitration(Component):
     """Requests consent to block claims from the nodes that arbitrate them, and arbitrates for peers."""
 
     def __init__(
-        self, state: State, partners: Partners, discovery: PeerDiscovery, placement: Placement,
+        self, state: State, standing: Standing, partners: Partners, discovery: PeerDiscovery, placement: Placement,
         persisted_claims: PersistedClaims,
     ) -> None:  # fmt: skip
         super().__init__(state)
+        self._standing = standing
         self._partners = partners
         self._discovery = discovery
         self._placement = placement
@@ -215,7 +217,7 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        if self._silent_since_pause(now):
+        if self._silent_since_pause(now) or not (was_owner or self._standing.knows_free_blocks(now)):
             return False
         if uses_arbiters(peer) and self._context.address not in self._arbiters_of(index, now):
             return was_owner  # this node is not an arbiter of the block

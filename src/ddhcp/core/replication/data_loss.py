@@ -10,6 +10,7 @@ from ..authority.standing import Standing
 from ..effects import SaveNode
 from ..records import StoredNode
 from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF
 
 ADVANCE_EVERY_S: Final = 1.0  # at most, since each step costs a row in a commit
@@ -70,6 +71,8 @@ class DataLoss(Component):
         if self.is_relearning(now):
             return
         self._detected_at = now
+        lead_s = min(self._context.config.lead_time_s, self._context.longest_term_s)
+        self._context.absence.forgotten_leases_until = self._context.started_at + with_margin_s(lead_s)
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
             self._replica_sets.join(replicas, SELF, now)

@@ -26,6 +26,7 @@ class Absence:
         self.clock_resumed_at = -math.inf  # the end of the last one
         self.bypassed_until = -math.inf  # until when peers may claim blocks without asking this node
         self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
+        self.forgotten_leases_until = -math.inf  # the end of the unreplicated leases on a lost disk
 
     def missed_since(self, at: float) -> float:
         """Return how many seconds this node's clock may have missed since it showed ``at``."""
