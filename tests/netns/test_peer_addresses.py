@@ -180,11 +180,11 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("has_key", [False, True])
-def test_a_pair_of_version_0_3_replicates_throughout_an_upgrade(
-    make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
+@pytest.mark.parametrize(("release", "has_key"), [("f7edac8", False), ("f7edac8", True), ("2b0f748", True)])
+def test_a_released_pair_replicates_throughout_an_upgrade(
+    make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool
 ) -> None:
-    archive = subprocess.run(["git", "-C", ROOT, "archive", "f7edac8", "src"], capture_output=True, check=False)
+    archive = subprocess.run(["git", "-C", ROOT, "archive", release, "src"], capture_output=True, check=False)
     assert archive.returncode == 0, f"this test needs the git history (git fetch --unshallow): {archive.stderr!r}"
     subprocess.run(["tar", "-xC", tmp_path], input=archive.stdout, check=True)
     key = tmp_path / "key"
@@ -202,7 +202,7 @@ def test_a_pair_of_version_0_3_replicates_throughout_an_upgrade(
         pair.settle()
         add_replicated_leases()
         for server in SERVERS:
-            assert "daemon.rebuilds" not in pair.status(server)["statistics"], "the released daemon is running"
+            assert "subnet_redundancy" not in pair.status(server), "the released daemon is running"
             pair.stop(server)
             assert pair.rebind(pair.clients, PATIENCE_S) == pair.clients
             del pair.sources[server]
