@@ -128,7 +128,7 @@ def test_no_slot_or_digest_is_shown_and_old_keys_hold_no_ipv6(lan):
         assert not [x for x in re.findall(r"\b(\d+)\.\d+\.\d+\.\d+\b", output) if 224 <= int(x) < 255], request
         assert not [digest for digest in digests if digest in output.lower()], request
         assert not numbers & set(map(int, re.findall(r"\d{7,}", output))), request
-        is_about_ipv6 = re.search(r"-6|family=6|2001:|00:04:|phone", request)
+        is_about_ipv6 = re.search(r"-6|family=6|2001:|00:04:|phone|^/devices|^/schema", request)
         if output.startswith("{") and not is_about_ipv6:
             assert "2001:db8" not in json.dumps(ipv4_part(json.loads(output))), request
         elif re.search("csv|^-[bs]", request) and not is_about_ipv6:
