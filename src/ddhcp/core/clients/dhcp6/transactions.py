@@ -20,7 +20,7 @@ REVIEW_S: Final = 0.4  # outlasts a loan from a peer, and ends before a client c
 PATIENCE_S: Final = 2.5  # how long a decided IA waits for the others; outlasts the claim of a block
 # Of all open messages together; beyond that the oldest is dropped, and its client retransmits. Decoded, a message takes
 # up to 30 times its size.
-MAX_OPEN_BYTES: Final = 1 << 20
+MAX_OPEN_BYTES = 1 << 20
 
 
 def unavailable(association: Association) -> int:
