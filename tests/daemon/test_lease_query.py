@@ -106,6 +106,14 @@ def test_a_recent_result_is_reused() -> None:
     assert len(few.asked) == 2 * count
 
 
+def test_an_edit_of_the_configuration_outdates_a_recent_result() -> None:
+    few = nodes(3, 5)
+    few.round()
+    count = len(few.asked)
+    few.lease_query.refresh(few.now, version=1)
+    assert len(few.asked) == 2 * count
+
+
 def test_the_active_lease_wins_among_reports_of_one_address() -> None:
     few = Nodes({b"a" * 16: [client(7, "released")], b"b" * 16: [client(7)], b"c" * 16: [client(7, "expired")]})
     (reported,) = few.round().clients

@@ -130,7 +130,7 @@ class ClusterDispatcher:
 
         The result is the time at which all had replied or the wait timed out. None if there is nothing to wait for.
         """
-        query.refresh(now)
+        query.refresh(now, self._config.shared.version)
         if not query.waiting:
             return None
         result: Deferred[float] = Deferred()

@@ -73,6 +73,7 @@ class LeaseQuery:
         self.result: QueryResult | None = None
         self.nodes = 0  # queried in this round
         self._began_at = -math.inf
+        self._version = 0
         self._paused_until = -math.inf
         self._requested_at = -math.inf
         self._requests: Requests[ClientsReply] = Requests()
@@ -98,12 +99,15 @@ class LeaseQuery:
         forget_at = self._requested_at + RESULT_TTL_S if self.result is not None else math.inf
         return min(self._requests.deadline(), forget_at)
 
-    def refresh(self, now: float) -> None:
-        """Start a lease query to all nodes, unless one is in progress or the last result is recent."""
+    def refresh(self, now: float, version: int = 0) -> None:
+        """Start a lease query to all nodes, unless one is in progress or the last result is recent.
+
+        ``version``: of the shared configuration. An edit outdates the result, whose host names follow the reservations.
+        """
         self._requested_at = now
-        if self._open or now < self._paused_until:
+        if self._open or (now < self._paused_until and version == self._version):
             return
-        self._began_at = now
+        self._began_at, self._version = now, version
         self._clients, self._missing, self._is_cut = {}, {}, False
         for target in self._targets(now):
             if target.reason or len(self._open) >= MAX_NODES:
