@@ -32,17 +32,9 @@ _WIDTH, _HEIGHT, _RADIUS_X, _RADIUS_Y, _BOX_X, _BOX_Y = 1000, 720, 400, 290, 62,
 
 
 def table() -> str:
-    """Render the states and transitions as Markdown."""
+    """Render the states as Markdown. The diagram has the transitions."""
     lines = ["| no. | shown as | state | meaning |", "| --- | --- | --- | --- |"]
     lines += [f"| {int(s)} | {s.classic} | {s.name} | {_MEANINGS[s]} |" for s in BlockState]
-    states = list(BlockState)
-    lines += ["", f"| event | {' | '.join(s.name for s in states)} |", f"|{' --- |' * (len(states) + 1)}"]
-    for event in BlockEvent:
-        cells = []
-        for state in states:
-            after = TRANSITIONS.get((state, event))
-            cells.append("" if after is None else "=" if after is state else after.name)
-        lines.append(f"| {event.value} | {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
 
 
