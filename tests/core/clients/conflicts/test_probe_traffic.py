@@ -209,6 +209,17 @@ def test_a_link_without_a_network_of_its_own_waits_out_each_probe():
     assert not any(x.is_ordinary for x in probes)
 
 
+def test_a_link_without_a_network_of_its_own_is_not_probed_again_while_idle():
+    """Clients wait for a new probe anyway, and on Gluon every node's probes are flooded through the whole mesh."""
+    segment = Segment(link=e.ClientLink("client0", SERVER, 32, SERVER_MAC))
+    segment.pass_time(60)
+    segment.effects.clear()
+    segment.pass_time(3 * REPROBE_S)
+    assert not [x for x in segment.effects if isinstance(x, f.ProbeAddress)]
+    offer = segment.ask(discover(1), wait_s=2 * BROADCAST_DELAY_S)
+    assert offer.address in [x.address for x in segment.effects if isinstance(x, f.ProbeAddress)]
+
+
 # -- behind a relay ------------------------------------------------------------------------------------------
 
 

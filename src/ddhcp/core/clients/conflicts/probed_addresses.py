@@ -170,7 +170,8 @@ class ProbedAddresses(Component):
         else:
             stock.ready[address] = now
             self._termination.note_unused(address)
-            self._expire_by(scope, now + REPROBE_S)
+            if self._arp_probes.can_recheck(scope):  # otherwise a newer result would spare no client the wait
+                self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
         """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
