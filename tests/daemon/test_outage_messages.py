@@ -97,14 +97,15 @@ def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():
     lan.stop(1)
     host = Host(lan, 0)
 
-    def is_warned(command, **arguments):
-        return "earlier reservations and lease times" in answered(lan, host, command, **arguments).get("warning", "")
+    def warning(command, **arguments):
+        return answered(lan, host, command, **arguments).get("warning", "")
 
-    assert not is_warned("config-set", values={"dns-servers": "10.0.0.53"})
-    assert is_warned("config-set", values={"lease-time": "1d"})
-    assert is_warned("config-merge", toml='[[class]]\nname = "cams"\nvendor-class = "axis"\nlease-time = "7d"')
-    assert not is_warned("reserve-host", mac=PRINTER, address="10.0.0.200")
-    assert is_warned("unreserve-host", mac=PRINTER)
+    cameras = '[[class]]\nname = "cams"\nvendor-class = "axis"\nlease-time = "7d"'
+    assert not warning("config-set", values={"dns-servers": "10.0.0.53"})
+    assert "until it is back or retired" in warning("config-set", values={"lease-time": "1d"})
+    assert "until it is back or retired" in warning("config-merge", toml=cameras)
+    assert "earlier reservations" not in warning("reserve-host", mac=PRINTER, address="10.0.0.200")
+    assert "earlier reservations" in warning("unreserve-host", mac=PRINTER)
 
 
 def test_reserve_warns_of_just_the_addresses_that_a_stopped_partner_leases_if_it_returns_alone():

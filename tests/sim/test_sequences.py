@@ -21,6 +21,7 @@ HARD = [
     ("one-link", "stop1 reserve reserve start1"),
     ("one-link", "crash1 clone1 start-blocked1"),
     ("one-link", "crash1 time"),
+    ("one-link", "stop-all time start-behind0"),
 ]
 
 

@@ -190,6 +190,8 @@ class Node:
             components.peer_claims.restore(claim, now)
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
+        if self._peers.partners:
+            components.partners.restore_known_terms(event.leases)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
         components.absences.on_absence(Cause.START, now, components.standing.absent_s(now))

@@ -174,7 +174,7 @@ class Components(State):
         ack_gate = self.ack_gate = AckGate(self, publisher)
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
-        lease_times = self.lease_times = LeaseTimes(self, claims, announcer)
+        lease_times = self.lease_times = LeaseTimes(self, partners, claims, announcer)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
         granting = self._granting = Granting(
             self, partners, authority, lease_times, publisher, ack_gate, selector, termination, self.usage

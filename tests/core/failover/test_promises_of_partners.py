@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from test_recovery import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
 
@@ -27,6 +29,10 @@ def standing(lan, number):
     return lan.nodes[number].inspect.redundancy(lan.now).standing
 
 
+def set_lease_time(lan, number, seconds):
+    lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, lease_time_s=seconds)))
+
+
 def visit(lan, rounds, count, at=None):
     """Let visitors come in rounds that are a lead time apart; returns how many were served in each."""
     served = []
@@ -43,6 +49,38 @@ def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves
     lan.start(a)
     assert len(lan.arrive(KEPT, at=a)) == KEPT
     assert lan.keep_renewing(staying, 1.2 * LONG_S, at=a) == {LONG_S}
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(lan, a, restarts):
+    staying = lan.arrive(10)
+    lan.stop(a)
+    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    if restarts:
+        lan.stop(1 - a)
+        lan.start(1 - a)
+        notice(lan)
+    assert lan.renew(staying + lan.arrive(10)) == {LONG_S}
+    lan.kill(1 - a)
+    lan.start(a)
+    notice(lan)
+    lan.declare_down(1 - a, at=a)
+    lan.run_for(1.2 * LONG_S)
+    assert fills_the_range(lan, 0)
+
+
+@pytest.mark.parametrize("ending", ["return", "retire"])
+def test_a_longer_lease_time_applies_once_the_partner_is_back_or_retired(lan, a, ending):
+    staying = lan.arrive(10)
+    lan.stop(a)
+    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    if ending == "return":
+        lan.start(a)
+        set_lease_time(lan, a, 5 * LONG_S)
+        lan.stop(a)
+    else:
+        lan.feed(1 - a, e.RetirePeer(lan.nodes[a].inspect.address))
+    assert lan.renew(staying) == {5 * LONG_S}
 
 
 @pytest.mark.parametrize("off_s", [1, 2 * LEAD_S])

@@ -13,7 +13,7 @@ from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from ..state.lease import KEPT, SELF, Lease, is_taken
+from ..state.lease import KEPT, LEASED, SELF, Lease, is_taken
 from ..state.replica_sets import NOBODY, SYNC_WAIT_S, ReplicaSet
 from . import states
 from .partners import Partners
@@ -137,7 +137,7 @@ class Authority(Component):
             return False
         if holder is not None:  # the partner may have renewed it, or freed and reassigned it
             is_possible = not holder.has_agreed or self._partners.believes(None, now)
-            return holder.state is KEPT and not standing.is_confirmed and is_possible
+            return self.may_have_expired(holder, now) and not standing.is_confirmed and is_possible
         if allocator == SELF:
             return state is states.UNCONFIRMED or state is states.RECOVERING
         # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
@@ -189,16 +189,20 @@ class Authority(Component):
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
+    def may_have_expired(self, lease: Lease, now: float) -> bool:
+        """Return whether a lease has expired, or would have if a step of the wall clock was a stop of this machine."""
+        frozen_s = self._context.absence.missed_since(lease.renewed_at)
+        return lease.state is KEPT or (frozen_s > 0 and lease.state is LEASED and lease.expires_at - frozen_s <= now)
+
     def _may_be_reassigned(self, lease: Lease, now: float) -> bool:
         """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
-        absence = self._context.absence
-        frozen_s = absence.missed_since(lease.renewed_at)
-        if lease.state is not KEPT and lease.expires_at - frozen_s > now:
+        has_run_out = lease.expires_at - self._context.absence.missed_since(lease.renewed_at) <= now
+        if lease.state is not KEPT and not has_run_out:
             return False
-        is_syncing = (
-            lease.expires_at - frozen_s <= now and self._replica_sets.at(lease.address).syncing_since is not None
-        )
-        return is_syncing or self._standing.is_in_doubt
+        replicas = self._replica_sets.at(lease.address)
+        if has_run_out and replicas.syncing_since is not None:
+            return True
+        return self._standing.is_in_doubt and not self.is_reserved_everywhere(lease.address, replicas)
 
     def _may_bind(self, address: Address, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""

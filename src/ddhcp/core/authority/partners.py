@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import enum
 import math
+from collections.abc import Iterable
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
-from ..records import StoredPeer
+from ..records import StoredLease, StoredPeer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
@@ -120,6 +121,14 @@ class Partners(Component):
             return True
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
 
+    def known_term_s(self) -> int:
+        """Return the longest lease that all missing partners would wait for. They have not seen later edits."""
+        known_s = NEVER
+        for peer in self._peers.partners.values():
+            if self.state(peer) is not NORMAL and peer.address not in self._peers.retired:
+                known_s = min(known_s, peer.known_term_s or NEVER)
+        return known_s
+
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
         reuse, allocator = self.state(peer).reuse, self._leases.allocator(lease.address)
@@ -189,7 +198,7 @@ class Partners(Component):
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
-        peer.is_stopping = is_stopping
+        peer.is_stopping, peer.known_term_s = is_stopping, self._context.longest_term_s
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
@@ -226,6 +235,13 @@ class Partners(Component):
         peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
 
+    def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
+        """Infer which lease time the partners know: no stored lease is longer than that."""
+        plan = self._leases.plan
+        longest_s = max((row.term_s for row in leases if plan.reservation(row.address) is None), default=0)
+        for peer in self._peers.partners.values():
+            peer.known_term_s = longest_s
+
     def end_waits(self, now: float) -> None:
         """Stop allowing for unknown leases of the peers that are down."""
         for peer in self._peers:
@@ -239,3 +255,5 @@ class Partners(Component):
         peer.has_handed_over = row.has_resigned
         if row.is_down and not row.has_resigned:
             peer.gone_at = row.known_until
+        if row.partner_address and (row.is_down or row.has_resigned):
+            peer.is_unreachable, peer.has_left = True, row.has_resigned

@@ -10,6 +10,8 @@ from ..errors import require
 from ..records import StoredNode
 from ..state.component import Component, State
 
+GRACE_S: Final = 110.0  # for a partner to boot too; with the clients' retransmissions, they wait two minutes at most
+
 
 class StandingState:
     """One row of the table of standings.
@@ -53,7 +55,6 @@ class Standing(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.state = CURRENT
-        self.ends_at = math.inf  # finite just while WAITING
         self.unconfirmed_at = -math.inf  # a synchronisation counts if it is later
         self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
         self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed
@@ -80,9 +81,13 @@ class Standing(Component):
         return not self.state.allocates
 
     @property
-    def waits_until(self) -> float:
-        """When this node stops waiting for its partners to boot; minus infinity if it does not wait."""
-        return self.ends_at if self.state is WAITING else -math.inf
+    def ends_at(self) -> float:
+        """When the standing ends by time alone; infinity if it does not."""
+        return self.unconfirmed_at + GRACE_S if self.state is WAITING else math.inf
+
+    def after_wait(self, at: float) -> float:
+        """Postpone an instant until this node has stopped waiting for its partners to boot."""
+        return max(at, self.ends_at) if self.state is WAITING else at
 
     @property
     def is_back_from_stop(self) -> bool:
@@ -100,9 +105,9 @@ class Standing(Component):
         self._enter(CURRENT, now)
         self._has_handed_over = False
 
-    def wait(self, until: float, now: float) -> None:
+    def wait(self, now: float) -> None:
         """Hold new clients back until the partners have had the time to boot too. A restart begins the wait anew."""
-        self._enter(WAITING, now, until)
+        self._enter(WAITING, now)
         self.unconfirmed_at, self._alive_at = now, None
 
     def serve_alone(self, now: float) -> None:
@@ -119,10 +124,10 @@ class Standing(Component):
         require(self._context.stopping, "a node hands over only when it stops")
         self._has_handed_over = True
 
-    def _enter(self, state: StandingState, now: float, until: float = math.inf) -> None:
+    def _enter(self, state: StandingState, now: float) -> None:
         if self.state.is_confirmed and not state.is_confirmed:
             self.unconfirmed_at = now
-        self.state, self.ends_at = state, until
+        self.state = state
 
     # --- the store --------------------------------------------------------------------------------
 

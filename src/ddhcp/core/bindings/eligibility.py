@@ -143,7 +143,7 @@ class Eligibility(Component):
         refusal = self._check_configuration(client, address, own, occasion, now)
         if refusal is not None:
             return refusal
-        is_leased = own is not None and own.state is LEASED
+        is_leased = own is not None and own.state is LEASED and not self._authority.may_have_expired(own, now)
         is_believed = not is_leased and self._is_believed(client, address, occasion, now)
         if not is_believed:
             refusal = self._check_authority(client, address, holder, own, occasion, now)

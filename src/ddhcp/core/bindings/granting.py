@@ -87,7 +87,7 @@ class Granting(Component):
                 details = holder.hostname, holder.relay_info  # a renewal does not repeat them
         is_new = holder is None or holder.state not in HELD or holder.identity != key
         is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
-        lease_s = term_s
+        lease_s = term_s = self._lease_times.known_s(address, term_s)
         if is_new or (holder is not None and holder.granted_s == FIRST_LEASE_S):
             lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
         index, other = self._context.pool.index_of(address), leases.other_binding(address, key)

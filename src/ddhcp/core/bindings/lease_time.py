@@ -1,4 +1,4 @@
-"""Fit a lease into its block's claim, and into what classic and older nodes allow."""
+"""Fit a lease into its block's claim, and into what missing partners, classic and older nodes allow."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import logging
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex
+from ..authority.partners import Partners
 from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
 from ..policy import LONGEST_GRANT_S
@@ -20,8 +21,9 @@ COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
 class LeaseTimes(Component):
     """Decides for how long this node may grant an address that it serves."""
 
-    def __init__(self, state: State, claims: Claims, announcer: Announcer) -> None:
+    def __init__(self, state: State, partners: Partners, claims: Claims, announcer: Announcer) -> None:
         super().__init__(state)
+        self._partners = partners
         self._claims = claims
         self._announcer = announcer
         self._logged_limit_s = LONGEST_GRANT_S
@@ -42,9 +44,14 @@ class LeaseTimes(Component):
             or (context.pool.is_home(index) and self.has_older_nodes(now))
         )
 
+    def known_s(self, address: Address, lease_s: int) -> int:
+        """Shorten a lease time to what missing partners know of. One that takes over waits no longer."""
+        known_s = self._partners.known_term_s()
+        return known_s if known_s < lease_s and self._leases.plan.reservation(address) is None else lease_s
+
     def limit_s(self, address: Address, lease_s: int, now: float) -> int:
-        """Shorten a lease time to what classic (ddhcpd) and older nodes allow, and log that once."""
-        pool = self._context.pool
+        """Shorten an offered lease time to what other nodes allow. Logs once if those are classic or older ones."""
+        pool, lease_s = self._context.pool, self.known_s(address, lease_s)
         if lease_s <= LONGEST_GRANT_S or not pool.is_home(pool.index_of(address)) or not self.has_older_nodes(now):
             return lease_s
         if lease_s > self._logged_limit_s:

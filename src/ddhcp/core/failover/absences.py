@@ -7,11 +7,11 @@ import math
 from typing import Final
 
 from ..authority.partners import Partners
-from ..authority.standing import CURRENT, DEMOTED, WAITING, Standing
+from ..authority.standing import CURRENT, DEMOTED, GRACE_S, WAITING, Standing
 from ..compat.capabilities import takes_handovers
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
-from ..membership.failure_detection import FailureDetector
+from ..membership.failure_detection import MAX_PARTNERS, FailureDetector
 from ..ownership.ownership import Ownership
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
@@ -19,7 +19,6 @@ from ..state.absence import Cause
 from ..state.component import Component, State
 from .supervisor import Supervisor
 
-GRACE_S: Final = 110.0  # for a partner to boot too; with the clients' retransmissions, they wait two minutes at most
 MIN_NOTE_INTERVAL_S: Final = 5.0
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 
@@ -77,7 +76,9 @@ class Absences(Component):
             sets.resynchronise(replicas, now)
         self._supervisor.review_all()
         if cause is Cause.CLOCK_STOP:
-            self._ownership.on_clock_stop(clock_stopped_s, now)
+            # Claims keep out the nodes that do not store a block. Partners do, and must go on renewing its leases.
+            has_outsiders = context.config.has_registry or not self._peers.are_all_partners(MAX_PARTNERS)
+            self._ownership.on_clock_stop(clock_stopped_s if has_outsiders else 0.0, now)
 
     # --- standing ---------------------------------------------------------------------------------
 
@@ -97,7 +98,7 @@ class Absences(Component):
         # Version 0.4 counts a partner as down as soon as it has stopped.
         is_replaced = is_back_from_stop and not all(map(takes_handovers, partners))
         if (partners and (is_long or is_replaced)) or (cause is Cause.NEW_ADDRESS and context.has_partner):
-            standing.wait(now + GRACE_S, now)
+            standing.wait(now)
             self.note_alive(now)
         elif is_back_from_stop:
             standing.serve_alone(now)
@@ -110,7 +111,7 @@ class Absences(Component):
             if before is not DEMOTED:
                 standing.demote(now)
         elif before is DEMOTED:
-            standing.wait(now + GRACE_S, now)
+            standing.wait(now)
         if not standing.state.is_confirmed and standing.state is not DEMOTED:
             self._review_unconfirmed(now)
         if standing.state is not before:

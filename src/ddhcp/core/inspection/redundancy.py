@@ -61,7 +61,7 @@ class RedundancyInspection(Component):
         return RedundancyView(
             leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s,
             LONGEST_GRANT_S if self._components.lease_times.has_older_nodes(now) else None, takeover_s,
-            not self._partners.has_timer, self._standing.is_back_from_stop, max(0.0, self._standing.waits_until - now),
+            not self._partners.has_timer, self._standing.is_back_from_stop, self._standing.after_wait(now) - now,
             self._components.roster.unreached(), leases6, unreplicated6, self._standing.state.name,
         )  # fmt: skip
 
@@ -123,8 +123,8 @@ class RedundancyInspection(Component):
         if phase == RECOVERING:
             shared = self._replica_sets.shared_with(peer.address)
             return max(self._times.recovered_at(x, node) for x in shared for node in (SELF, peer.address))
-        if phase != NORMAL.name and now < self._standing.waits_until:
-            return self._standing.waits_until
+        if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
+            return self._standing.ends_at
         if self._partners.is_heard(peer, now):
             return math.inf
         return self._components.detector.down_at(peer, self._context.longest_term_s)

@@ -161,7 +161,7 @@ class FailureDetector(Component):
             return math.inf
         if context.has_node_list and peer.address not in context.nodes:
             return -math.inf
-        return max(self._silence_began_at(peer) + context.down_after_s(lease_s), self._standing.waits_until)
+        return self._standing.after_wait(self._silence_began_at(peer) + context.down_after_s(lease_s))
 
     def _silence_began_at(self, peer: Peer) -> float:
         """Return since when this node has listened for a peer in vain. Its own downtime does not count."""

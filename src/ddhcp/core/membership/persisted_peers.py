@@ -74,8 +74,6 @@ class PersistedPeers(Component):
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         self._partners.restore(peer, row)
-        if row.partner_address and (row.is_down or row.has_resigned):
-            peer.is_unreachable, peer.has_left = True, row.has_resigned
         is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
         if not peer.is_down and (row.partner_address or is_routed):
             # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.

@@ -112,8 +112,10 @@ class ConfigCommands:
             return warning
         if all(peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner):
             return None
-        if any(_outdates_partner(key, *values) for key, values in changed.items()):
-            return stale_partner_warning(inspect.redundancy(now))
+        is_timed = any(_sets_lease_time(key, *values) for key, values in changed.items())
+        is_ended = any(_ends_reservation(key, *values) for key, values in changed.items())
+        if is_timed or is_ended:
+            return stale_partner_warning(inspect.redundancy(now), sets_lease_time=is_timed, ends_reservation=is_ended)
         allocators = {}
         for key, (before, after) in changed.items():
             address = entries.reserved_address(key, after)
@@ -398,10 +400,11 @@ def _lease_time(seconds: int) -> str | None:
     return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
 
 
-def _outdates_partner(key: str, before: str | None, after: str | None) -> bool:
-    """Return whether a change of an entry sets a lease time, or takes an address from its reservation."""
-    if entries.reserved_address(key, before) not in (None, entries.reserved_address(key, after)):
-        return True
+def _ends_reservation(key: str, before: str | None, after: str | None) -> bool:
+    return entries.reserved_address(key, before) not in (None, entries.reserved_address(key, after))
+
+
+def _sets_lease_time(key: str, before: str | None, after: str | None) -> bool:
     old, new = (entries.try_parse(key, value) for value in (before, after))
     if isinstance(new, Mapping):
         names = (dhcp.LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name)

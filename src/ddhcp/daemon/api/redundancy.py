@@ -89,15 +89,17 @@ def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, 
     return None
 
 
-def stale_partner_warning(view: RedundancyView) -> str | None:
+def stale_partner_warning(view: RedundancyView, *, sets_lease_time: bool, ends_reservation: bool) -> str | None:
     """Say what follows if a missing partner does not know of a new lease time, or of a reservation's end."""
     absent = [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
-    if not absent:
-        return None
-    return (
-        f"{labels(absent)} will go by the earlier reservations and lease times until contact returns, and may lease an "
-        "address twice by them. Do not let it serve without this node."
-    )
+    if absent and ends_reservation:
+        return (
+            f"{labels(absent)} will go by the earlier reservations until contact returns, and may lease an address "
+            "twice by them. Do not let it serve without this node."
+        )
+    if absent and sets_lease_time:
+        return f"Leases stay within the longest time that {labels(absent)} knows, until it is back or retired."
+    return None
 
 
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:

@@ -167,7 +167,8 @@ def _reserve(stage: Stage, host: DdhcpHost) -> None:
     device.join(host)
     stage.run_for(2 * ANSWERED_S)
     device.go_off()
-    is_owed = phases <= {"normal", "stopped"} and views.standing == "current" and not stage.judge.is_blind
+    is_settled = views.standing == "current" and views.takeover_s <= 0  # a retired partner has no phase
+    is_owed = phases <= {"normal", "stopped"} and is_settled and not stage.judge.is_blind
     if is_owed and device.address != address:
         stage.judge.waits(f"a host does not get its reserved address {as_text(address)}")
 

@@ -16,12 +16,14 @@ class Promise:
     """A lease as its client knows it.
 
     ``stored_until``: its expiry at each server that acknowledged it, or said that it had all leases.
+    ``is_unshared``: it is longer than the lead time, and its server heard no partner when it granted it.
     """
 
     chaddr: bytes
     until: float
     granted_at: float
     stored_until: dict[int, float]
+    is_unshared: bool
 
 
 class Judge:
@@ -46,15 +48,17 @@ class Judge:
         """
         self.is_blind = True
 
-    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int) -> None:
+    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, *, is_unshared: bool) -> None:
         """Record an ACK, and check that no other client holds the address."""
         held, now, stored_until = self.leases.get(address), self._observer.engine.now, {server: until}
         if held is not None and held.until > now:
             if held.chaddr == chaddr:
-                stored_until = held.stored_until | stored_until
+                stored_until, is_unshared = held.stored_until | stored_until, held.is_unshared
+            elif held.is_unshared and not held.stored_until:  # the only record was on a disk that is lost
+                self.excused += 1
             else:
                 self._harm("P2", f"{as_text(address)} is leased to two clients", address)
-        self.leases[address] = Promise(chaddr, until, now, stored_until)
+        self.leases[address] = Promise(chaddr, until, now, stored_until, is_unshared)
 
     def dropped(self, address: int, chaddr: bytes) -> None:
         """Record that a client has stopped using an address."""
