@@ -21,7 +21,7 @@ SOURCES := $(shell find src/ddhcp -name '*.py')
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
 export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 
-.PHONY: evaluation flood fuzz kill-test performance
+.PHONY: bench-setup evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .DEFAULT_GOAL := help
@@ -171,13 +171,18 @@ evaluation: venv-dev ## measure simulated swarms, write docs/evaluation.md (EVAL
 sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --jobs 4" for more)
 	@$(BIN)/ddhcp-sim $(SIM_ARGS)
 
+# PostgreSQL starts itself through a shell.
 build/kea.stamp: tools/debian-root
-	@echo "Unpacking Debian 13's Kea"
-	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-dhcp6-server
+	@echo "Unpacking Kea 3.0 and PostgreSQL"
+	@rm -rf build/roots/kea
+	@tools/debian-root forky $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-dhcp6-server \
+		kea-admin postgresql dash
 	@touch $@
 
-bench: compiled build/kea.stamp ## benchmark ddhcp against other DHCP servers (as root)
+bench-setup: venv-dev build/kea.stamp compiled ## download and compile all that `make bench` needs
 	@tools/unpack bench
+
+bench: bench-setup ## benchmark ddhcp against other DHCP servers (as root, on an idle machine)
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
 performance: venv-dev ## write the results of the latest `make bench` into docs/performance.md and README.md

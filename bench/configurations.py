@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from bench import kea
+from bench import kea, postgres
 from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, server_address
-from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, PURE, Scenario
+from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, PURE, UNPROBED, Scenario
 from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, compiled_environment, daemon_command, program
 
 DOMAIN = "bench.example"
@@ -19,6 +19,8 @@ NAMES = 1000  # that the DNS servers know
 _POOL = ("10.77.1.0", "10.77.250.255")
 _RELAYED_POOL = ("10.78.1.0", "10.78.250.255")
 _QUICK_START = {"heartbeat-delay": 500}  # with the default, a Kea pair serves only after 40 s
+_KEA_QUEUE = 256  # packets; the default of 64 would drop a part of the burst
+_POSTGRESQL_THREADS = 8  # as Kea's manual recommends
 _POOL6 = (PREFIX6[0x10000], PREFIX6[0x1FFFF])
 
 
@@ -82,6 +84,10 @@ def _ddhcp(place: Place) -> Start:
     return Start(start.command, start.environment | compiled_environment())
 
 
+def _unprobed(place: Place) -> Start:
+    return _ddhcp(replace(place, more_settings='conflicts.probe = "never"'))
+
+
 def _kea_subnet(scenario: Scenario) -> dict[str, object]:
     if scenario.is_ipv6:
         return {"subnet": str(PREFIX6), "interface": INTERFACE, "pools": [{"pool": f"{_POOL6[0]} - {_POOL6[1]}"}]}
@@ -92,14 +98,14 @@ def _kea_subnet(scenario: Scenario) -> dict[str, object]:
     return {"subnet": str(network), "pools": [{"pool": " - ".join(pool)}], "option-data": [routers]}
 
 
-def _kea(place: Place) -> Start:
+def _kea(place: Place, changes: Mapping[str, object] = {}) -> Start:
     scenario, home, version = place.scenario, place.home, 6 if place.scenario.is_ipv6 else 4
     sockets = {} if scenario.is_ipv6 else {"dhcp-socket-type": "udp" if scenario.is_relayed else "raw"}
     log = {"name": f"kea-dhcp{version}", "severity": "ERROR", "output_options": [{"output": "stderr"}]}
     settings: dict[str, object] = {
         "interfaces-config": {"interfaces": [INTERFACE], **sockets},
         "lease-database": {"type": "memfile", "persist": True, "name": str(home / "leases.csv"), "lfc-interval": 0},
-        "multi-threading": {"enable-multi-threading": True, "thread-pool-size": 2, "packet-queue-size": 256},
+        "multi-threading": {"enable-multi-threading": True, "packet-queue-size": _KEA_QUEUE},
         "valid-lifetime": LEASE_TIME_S,
         f"subnet{version}": [{"id": 1, **_kea_subnet(scenario)}],
         "loggers": [log],
@@ -107,8 +113,15 @@ def _kea(place: Place) -> Start:
     if scenario.servers > 1:
         hosts = [LONG_LINE[1], LONG_LINE[2]] if scenario.is_routed else [server_address(0), server_address(1)]
         settings["hooks-libraries"] = kea.ha_hooks("hot-standby", place.number, hosts, _QUICK_START)
-    (home / "kea.conf").write_text(json.dumps({f"Dhcp{version}": settings}))
+    (home / "kea.conf").write_text(json.dumps({f"Dhcp{version}": {**settings, **changes}}))
     return Start([*kea.command(f"kea-dhcp{version}"), "-c", str(home / "kea.conf")], kea.environment(home))
+
+
+def _kea_synced(place: Place) -> Start:
+    threads = {"enable-multi-threading": True, "packet-queue-size": _KEA_QUEUE, "thread-pool-size": _POSTGRESQL_THREADS}
+    changes = {"lease-database": postgres.lease_database(place.home), "multi-threading": threads}
+    start = _kea(place, {**changes, "hooks-libraries": [{"library": "libdhcp_pgsql.so"}]})
+    return Start(postgres.with_database(place.home, start.command), start.environment)
 
 
 def _isc(place: Place) -> Start:
@@ -141,4 +154,5 @@ def _echo(place: Place) -> Start:
 
 STARTS: dict[str, Callable[[Place], Start]] = {
     DDHCP: _ddhcp, PURE: _pure, KEA: _kea, ISC: _isc, DNSMASQ: _dnsmasq, CEILING: _echo,
+    UNPROBED: _unprobed, KEA_SYNCED: _kea_synced,
 }  # fmt: skip

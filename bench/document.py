@@ -10,23 +10,39 @@ import sys
 import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
-from bench.machine import describe
+from bench import rounds
+from bench.machine import build_name, describe
 from bench.network import ROOT
-from bench.scenarios import DDHCP, DNS, PAIR, PROGRAM_TITLES, SCENARIOS, SINGLE, Scenario
+from bench.rounds import Results, undisturbed
+from bench.scenarios import (
+    DDHCP,
+    DNS,
+    IPV6,
+    KEA,
+    KEA_SYNCED,
+    PAIR,
+    PROGRAM_TITLES,
+    PURE,
+    RELAYED,
+    SCENARIOS,
+    SINGLE,
+    Scenario,
+)
 from bench.statistics import Spread, ratios, spread
 
 PAGES = (ROOT / "docs/performance.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
-MIN_RUNS = 3  # fewer say nothing about the spread
 NOT_MEASURED = "not measured"
 _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
+_WAITS = (
+    (SINGLE, "burst", "the slowest of 200 clients at once"),
+    (RELAYED, "first", "the first client of a relayed subnet"),
+    (IPV6, "first", "the first client of a DHCPv6 subnet"),
+)
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
-
-Results = Mapping[str, Any]
 
 
 def fill(text: str, results: Results) -> str:
@@ -47,8 +63,8 @@ def report(results: Results) -> str:
     return "\n\n".join(make(results) for make in SECTIONS.values())
 
 
-def _table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    return "\n".join(f"| {' | '.join(line)} |" for line in (heads, ["---"] * len(heads), *rows))
+def _table(heads: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
+    return "\n".join(f"| {' | '.join(line)} |" for line in (heads, ["---"] * len(heads), *lines))
 
 
 def _paragraph(text: str) -> str:
@@ -56,8 +72,8 @@ def _paragraph(text: str) -> str:
 
 
 def _values(results: Results, key: str, *path: str) -> list[float | None]:
-    """Return one figure of each run of a job, None where it has failed."""
-    found = results["runs"].get(key, [])
+    """Return one figure of each run of a job, None where the run does not count."""
+    found = undisturbed(results, key)
     for name in path:
         found = [each and each.get(name) for each in found]
     return list(found)
@@ -72,33 +88,35 @@ def _both(results: Results, scenario: Scenario, *path: str) -> list[str]:
     return [_median(results, f"{scenario.name} {program}", *path) for program in (DDHCP, scenario.rival)]
 
 
-def _ratio(results: Results, scenario: Scenario, phase: str) -> Spread | None:
-    ours, theirs = (_values(results, f"{scenario.name} {x}", phase, "per_s") for x in (DDHCP, scenario.rival))
-    return ratios(ours, theirs)
+def _ratio(results: Results, scenario: Scenario, phase: str, ours: str = DDHCP, theirs: str = "") -> Spread | None:
+    return ratios(*(_values(results, f"{scenario.name} {x}", phase, "per_s") for x in (ours, theirs or scenario.rival)))
 
 
 def _times(value: float) -> str:
     return f"{value:.0f}" if value >= 9.95 else f"{value:.1f}" if value >= 2 else f"{value:.2f}"
 
 
+def _range(found: Spread | None) -> str:
+    return f"{_times(found.median)} ({_times(found.low)} to {_times(found.high)})" if found else NOT_MEASURED
+
+
 def verdict(found: Spread | None) -> str:
-    """Say whether ddhcp is faster or slower than its rival, which takes enough runs that all agree."""
-    if found is None or found.runs < MIN_RUNS:
-        return "too few runs"
+    """Say whether ddhcp is faster or slower than its rival, which takes all rounds to agree."""
+    if found is None:
+        return NOT_MEASURED
     return "faster" if found.low > 1 else "slower" if found.high < 1 else "a tie"
 
 
 def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
     found = _ratio(results, scenario, phase)
-    ratio = f"{_times(found.median)} ({_times(found.low)} to {_times(found.high)})" if found else NOT_MEASURED
     cpu = " / ".join(_both(results, scenario, phase, "server_cpu_us"))
     rates = _both(results, scenario, phase, "per_s")
-    return [scenario.title, *rates, ratio, str(found.runs if found else 0), verdict(found), cpu]
+    return [scenario.title, *rates, _range(found), str(found.runs if found else 0), verdict(found), cpu]
 
 
 def _comparisons(results: Results, scenarios: Sequence[Scenario], phase: str) -> str:
     rival = PROGRAM_TITLES[scenarios[0].rival]
-    heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "runs", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
+    heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "rounds", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
     return _table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
 
 
@@ -107,8 +125,26 @@ def _bursts(results: Results) -> str:
         figures = (("burst", "slowest_ms"), ("burst", "retries"), ("ramp", "per_s"))
         return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
 
-    heads = ["ddhcp / Kea", "burst: slowest client, ms", "burst: retransmissions", "ramp-up: new clients /s"]
+    heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "their retransmissions", "ramp-up: new clients /s"]
     return _table(heads, map(row, _DHCP))
+
+
+def _first_clients(results: Results) -> str:
+    def row(each: Scenario) -> list[str]:
+        return [each.title, *_both(results, each, "first", "slowest_ms")]
+
+    return _table(["a subnet's very first client", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
+
+
+def _conditions(results: Results) -> str:
+    """Say how idle the machine was, and how many runs do not count."""
+    runs = [run for key in results["runs"] for run in undisturbed(results, key)]
+    load = max((run["other_load"] for run in runs if run), default=0)
+    text = f"Other work took at most {100 * load:.0f} % of the machine during a run."
+    failed = sum(each.count(None) for each in results["runs"].values())
+    if None in runs:
+        text += f" Runs left out: {runs.count(None) - failed} for more load than that, {failed} that did not finish."
+    return text
 
 
 def _errors(results: Results) -> str:
@@ -122,13 +158,34 @@ def _errors(results: Results) -> str:
     return f"Errors in all runs together: {'; '.join(found)}." if found else "No exchange failed or was refused."
 
 
+def _variants(results: Results) -> str:
+    def row(program: str) -> list[str]:
+        def figure(*path: str) -> str:
+            return _median(results, f"{SINGLE.name} {program}", *path)
+
+        new, renewals = (
+            [figure(phase, "per_s"), "1" if program == KEA else _range(_ratio(results, SINGLE, phase, program))]
+            for phase in ("acquire", "renew")
+        )
+        return [
+            PROGRAM_TITLES[program],
+            *new,
+            figure("acquire", "server_cpu_us"),
+            *renewals,
+            figure("burst", "slowest_ms"),
+        ]
+
+    heads = ["new clients /s", "ratio to Kea", "CPU µs each", "renewals /s", "ratio to Kea", "slowest of a burst, ms"]
+    return _table(["one server", *heads], map(row, (KEA, DDHCP, *SINGLE.variants)))
+
+
 def _others(results: Results) -> str:
     figures = (("acquire", "per_s"), ("renew", "per_s"), ("burst", "slowest_ms"))
     rows = (
         [PROGRAM_TITLES[program], *(_median(results, f"{SINGLE.name} {program}", *path) for path in figures)]
         for program in SINGLE.others
     )
-    return _table(["one server, one run", "new clients /s", "renewals /s", "burst: slowest client, ms"], rows)
+    return _table(["one server, one run", "new clients /s", "renewals /s", "slowest of a burst, ms"], rows)
 
 
 def _management(results: Results) -> str:
@@ -193,31 +250,57 @@ def _details(results: Results) -> str:
     return _table(["case", "result"], rows.items())
 
 
-def _claim(results: Results, scenario: Scenario, phase: str) -> str:
-    found = _ratio(results, scenario, phase)
-    if found is None or found.runs < MIN_RUNS:
-        return "an unmeasured number of"
-    return (
-        "about as many" if verdict(found) == "a tie" else f"{_times(found.low)} to {_times(found.high)} times as many"
-    )
+def _where_kea_leads(results: Results) -> str:
+    """List the cases in which Kea's median is the better one."""
+    leads = []
+    for phase, what in (("acquire", "new clients"), ("renew", "renewals")):
+        slower = [
+            f"{each.title}: {_times(found.median)}"
+            for each in _DHCP
+            if (found := _ratio(results, each, phase)) and found.median < 1
+        ]
+        leads += [f"{what} per second ({'; '.join(slower)} times Kea's rate)"] * bool(slower)
+    for each, case, what in _WAITS:
+        ours, theirs = (spread(_values(results, f"{each.name} {x}", case, "slowest_ms")) for x in (DDHCP, KEA))
+        if ours and theirs and ours.median > theirs.median:
+            leads.append(f"{what} ({theirs.median:,.0f} ms against {ours.median:,.0f} ms)")
+    lines = (textwrap.fill(f"* {lead}", _WIDTH, subsequent_indent="  ") for lead in leads)
+    return "\n".join(["Kea is ahead in:\n", *lines]) if leads else "Kea is ahead in none of the measured cases."
 
 
 def _headlines(results: Results) -> str:
-    new, renewals = ([_claim(results, each, phase) for each in (SINGLE, PAIR)] for phase in ("acquire", "renew"))
+    def row(title: str, scenario: Scenario, ours: str = DDHCP, theirs: str = KEA) -> list[str]:
+        def cell(phase: str) -> str:
+            found = _ratio(results, scenario, phase, ours, theirs)
+            rate = _median(results, f"{scenario.name} {ours}", phase, "per_s")
+            return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea)" if found else NOT_MEASURED
+
+        return [title, cell("acquire"), cell("renew")]
+
     machine = results["machine"]
-    return _paragraph(
-        f"Under sustained load on {machine['cores']} cores, one server handles {new[0]} new clients as Kea "
-        f"{machine['kea']}, and {renewals[0]} renewals. A pair handles {new[1]} new clients as Kea's pair, and "
-        f"{renewals[1]} renewals. Kea neither syncs to disk nor probes for conflicts. The idle daemon uses "
-        f"{_memory_mb(results, 'empty')} of memory, or {_memory_mb(results, 'small')} with a small machine or pool."
+    lines = [
+        row("one server", SINGLE),
+        row("one server, beside Kea on PostgreSQL", SINGLE, theirs=KEA_SYNCED),
+        row("one server in pure Python", SINGLE, PURE),
+        row("a pair, beside Kea's pair", PAIR),
+    ]
+    introduction = _paragraph(
+        f"The [figures](docs/performance.md) are for {build_name(machine)}, beside Kea {machine['kea']} on "
+        f"{machine['cores']} idle cores. ddhcp probes each address and syncs each lease to disk. Kea does not probe, "
+        f"and syncs only on PostgreSQL. The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "
+        f"{_memory_mb(results, 'small')} with a small machine or pool."
     )
+    table = _table(["", "new clients /s", "renewals /s"], lines)
+    return f"{introduction}\n\n{table}\n\n{_where_kea_leads(results)}"
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {
-    "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_errors(results)}"),
+    "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results)}"),
     "new clients": lambda results: _comparisons(results, _DHCP, "acquire"),
     "renewals": lambda results: _comparisons(results, _DHCP, "renew"),
     "bursts": _bursts,
+    "first clients": _first_clients,
+    "variants": _variants,
     "others": _others,
     "dns": lambda results: _comparisons(results, [DNS], "answers"),
     "management": _management,
@@ -227,15 +310,25 @@ SECTIONS: Mapping[str, Callable[[Results], str]] = {
 }
 
 
-def main() -> int:
+def objections(results: Results) -> list[str]:
+    """Return the reasons why no page may be written from these results."""
+    if results.get("is_tiny", True):
+        return ["the results are not those of a full `make bench`"]
+    return rounds.shortcomings(results, rounds.rows())
+
+
+def main(path: Path = RESULTS, pages: Sequence[Path] = PAGES) -> int:
     """Update the pages and return the exit status."""
-    path = Path(sys.argv[1]) if len(sys.argv) > 1 else RESULTS
     try:
         results = json.loads(path.read_text())
     except FileNotFoundError:
         print(f"{path} does not exist: run `make bench` first", file=sys.stderr)
         return 2
-    for page in PAGES:
+    if reasons := objections(results):
+        cure = "no page is written; on an idle machine, run `make bench BENCH_ARGS=--resume`"
+        print(cure, *reasons, sep="\n  ", file=sys.stderr)
+        return 1
+    for page in pages:
         page.write_text(fill(page.read_text(), results))
     if NOT_MEASURED in report(results):
         print(f'some figures are "{NOT_MEASURED}"; add them with: python -m bench --only ROW', file=sys.stderr)
@@ -243,4 +336,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(Path(sys.argv[1]) if len(sys.argv) > 1 else RESULTS))

@@ -1,4 +1,4 @@
-"""Run Debian 13's Kea, which `make bench` unpacks. All benchmarks use this one version."""
+"""Run Kea 3.0 from Debian 14, which `make bench` unpacks. All benchmarks use this one version."""
 
 from __future__ import annotations
 

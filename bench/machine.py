@@ -1,7 +1,8 @@
-"""Describe the machine and the programs of a benchmark run."""
+"""Describe the machine and the programs of a benchmark run, and measure the machine's other load."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import platform
 import time
@@ -15,7 +16,7 @@ from bench.statistics import quantile_ms
 from ddhcp import __version__
 
 _SYNC_SAMPLES = 200
-_BUSY = 0.5  # load average per core above which results are flagged
+_KERNEL_THREAD = 0x00200000  # PF_KTHREAD, among the flags in /proc/PID/stat
 
 
 def machine(directory: Path) -> dict[str, object]:
@@ -34,20 +35,41 @@ def machine(directory: Path) -> dict[str, object]:
         "kernel": platform.release(),
         "python": platform.python_version(),
         "sync_p50_ms": _sync_ms(directory),
-        "load_before": round(os.getloadavg()[0], 2),
     }
 
 
+def build_name(found: Mapping[str, Any]) -> str:
+    """Name the build of ddhcp in the result of :func:`machine`."""
+    return f"the {'compiled' if found['is_compiled'] else 'pure Python'} build of ddhcp {found['version']}"
+
+
 def describe(found: Mapping[str, Any]) -> str:
-    """Describe the result of :func:`machine` in sentences, with a warning if the machine was under load."""
-    text = (
-        f"ddhcp {found['version']} ({'compiled' if found['is_compiled'] else 'pure Python'}) and Kea {found['kea']} on "
-        f"{found['cores']} cores ({found['processor']}, {found['memory_mb'] // 1000} GB, Linux {found['kernel']}, "
-        f"Python {found['python']}), shared with the load generator. A small synced write took "
-        f"{found['sync_p50_ms']:.1f} ms."
+    """Describe the result of :func:`machine` in sentences."""
+    return (
+        f"The figures are for {build_name(found)} and Kea {found['kea']}. The servers share {found['cores']} cores "
+        f"with the load generator ({found['processor']}, {found['memory_mb'] // 1000} GB, Linux {found['kernel']}, "
+        f"Python {found['python']}). A small synced write took {found['sync_p50_ms']:.1f} ms."
     )
-    is_busy = found["load_before"] > _BUSY * (found["cores"] or 1)
-    return f"{text} **The machine was busy, so the rates are too low.**" if is_busy else text
+
+
+def other_cpu_s(proc: Path = Path("/proc")) -> float:
+    """Return the CPU time so far of all other programs, and that which the hypervisor withheld. Call it between jobs.
+
+    Kernel threads are left out, because they write the servers' leases. So are the ended children of this process and
+    its ancestors, which inherit the killed servers.
+    """
+    processes = {}
+    for path in proc.glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):  # it has ended
+            processes[int(path.parent.name)] = path.read_text(errors="replace").rpartition(")")[2].split()
+    ancestors = [os.getpid()]
+    while ancestors[-1] in processes:
+        ancestors.append(int(processes[ancestors[-1]][1]))
+    ticks = int((proc / "stat").read_text().split()[8])  # "steal"
+    for pid, fields in processes.items():  # proc_pid_stat(5), from the state on
+        if fields[0] != "Z" and not int(fields[6]) & _KERNEL_THREAD:
+            ticks += sum(map(int, fields[11 : 13 if pid in ancestors else 15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def _sync_ms(directory: Path) -> float | None:

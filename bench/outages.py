@@ -270,7 +270,7 @@ def main() -> int:
     options = parser.parse_args()
     names, outages = options.only or list(PAIRS), options.outage or list(OUTAGES)
     if names != ["ddhcp"] and not kea.version():
-        parser.error("Kea is not unpacked; run `make build/kea.stamp`, or use --only ddhcp")
+        parser.error("Kea is not unpacked; run `make bench-setup`, or use --only ddhcp")
     table = Table("outage", *names, box=None, pad_edge=False)
     with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as workers:
         rows = {outage: [workers.submit(measure, name, outage) for name in names] for outage in outages}

@@ -11,42 +11,22 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from bench.document import RESULTS, report
-from bench.machine import machine
+from bench.machine import machine, other_cpu_s
 from bench.network import ROOT
-from bench.scenarios import DDHCP, SCENARIOS
+from bench.rounds import MAX_OTHER_LOAD, MIN_ROUNDS, NAMES, Job, Results, Row, rows, shortcomings
 from bench.servers import compiled_environment, package
 
 JOB_LIMIT_S = 75.0
-MAX_FAILURES = 2  # of one row, which then is not tried again
-# The benchmarks of ddhcp alone, with the arguments for --tiny.
-ALONE = {
-    "management": ("--leases", "200", "--reservations", "100", "--subnets", "5"),
-    "startup": ("--leases", "100"),
-    "recovery": ("--leases", "200"),
-    "roam": ("--clients", "20", "--rounds", "2"),
-    "mesh": ("--nodes", "2", "--clients", "20", "--within", "1"),
-}
-_TINY = ("--clients", "300", "--seconds", "0.3")
+MAX_FAILURES = 3  # of one row, which then is not tried again
 
 
 class JobError(Exception):
     """A benchmark has failed or taken too long."""
-
-
-@dataclass(frozen=True, slots=True)
-class Job:
-    """One run of a benchmark module that prints JSON. ``key`` names its results."""
-
-    key: str
-    module: str
-    arguments: tuple[str, ...]
 
 
 def run_job(job: Job, limit_s: float) -> Any:
@@ -69,75 +49,90 @@ def run_job(job: Job, limit_s: float) -> Any:
         return json.loads(output)
 
 
-def plan(names: Sequence[str], runs: int, *, is_tiny: bool) -> Iterator[list[Job]]:
-    """Yield the rows to measure, the most important first. The jobs of a row run back to back, in alternating order."""
-
-    def job(name: str, program: str) -> Job:
-        return Job(f"{name} {program}", "bench.throughput", (name, program, *(_TINY if is_tiny else ())))
-
-    scenarios = [SCENARIOS[name] for name in names if name in SCENARIOS]
-    for number in range(runs):
-        for each in scenarios:
-            yield [job(each.name, program) for program in (DDHCP, each.rival)][:: -1 if number % 2 else 1]
-        if number == min(1, runs - 1):
-            yield from ([Job(x, f"bench.{x}", ALONE[x] if is_tiny else ())] for x in names if x in ALONE)
-            yield from ([job(each.name, program)] for each in scenarios for program in each.others)
+def run_with_load(job: Job, limit_s: float) -> Any:
+    """Run a job, and add to its result which share of the machine went to other work. Raises :class:`JobError`."""
+    used_s, began = other_cpu_s(), time.monotonic()
+    result = run_job(job, limit_s)
+    share = (other_cpu_s() - used_s) / (time.monotonic() - began) / (os.cpu_count() or 1)
+    return {**result, "other_load": round(max(0.0, share), 3)}
 
 
 def measure(
-    rows: Iterator[list[Job]], within_s: float, run: Callable[[Job, float], Any] = run_job
-) -> Iterator[tuple[Job, Any]]:
-    """Yield each job with its result or :class:`JobError`. Rows that would not end ``within_s`` are left out."""
+    wanted: Sequence[Row], results: Results, most_rounds: int, within_s: float,
+    run: Callable[[Job, float], Any] = run_with_load,
+) -> Iterator[tuple[Job, Any]]:  # fmt: skip
+    """Add rounds to ``results``, and yield each job with its result or :class:`JobError`.
+
+    Rows that lack rounds come first. No round begins that would not end ``within_s``.
+    """
     ends_at = time.monotonic() + within_s
-    took_s: dict[str, float] = {}
-    failures: Counter[str] = Counter()
-    for jobs in rows:
-        is_late = time.monotonic() + sum(took_s.get(job.key, 0.0) for job in jobs) >= ends_at
-        if is_late or any(failures[job.key] >= MAX_FAILURES for job in jobs):
-            continue
-        for job in jobs:
-            began = time.monotonic()
+    took_s: dict[Row, float] = {}
+
+    def is_due(row: Row) -> bool:
+        is_wanted = row.counted(results) < (most_rounds if row.needed > 1 else 1)
+        return is_wanted and row.failures(results) < MAX_FAILURES and time.monotonic() + took_s.get(row, 0) < ends_at
+
+    while due := list(filter(is_due, wanted)):
+        row = min(due, key=lambda each: (each.counted(results) >= each.needed, each.tried(results)))
+        began, number = time.monotonic(), row.tried(results)
+        for job in row.jobs[:: -1 if number % 2 else 1]:
             try:
-                result = run(job, max(0.0, min(JOB_LIMIT_S, ends_at - began)))
+                result = run(job, max(0.0, min(JOB_LIMIT_S, ends_at - time.monotonic())))
             except JobError as error:
-                failures[job.key] += 1
                 result = error
-            took_s[job.key] = time.monotonic() - began
+            runs = results["runs"].setdefault(job.key, [])
+            runs += [None] * (number - len(runs))  # an interrupted round must not pair runs of different rounds
+            runs.append(None if isinstance(result, JobError) else result)
             yield job, result
+        took_s[row] = time.monotonic() - began
+
+
+def _outcome(result: Any) -> str:
+    if isinstance(result, JobError):
+        return f"FAILED: {result}"
+    load = result["other_load"]
+    return f"{'done' if load <= MAX_OTHER_LOAD else 'the machine was BUSY'}, other load {load:.0%}"
 
 
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     add = parser.add_argument
-    add("--minutes", type=float, default=12.5, metavar="N", help="begin no row that would end later (%(default)s)")
-    add("--runs", type=int, default=5, metavar="N", help="the most runs of each comparison (%(default)s)")
-    add("--only", action="append", choices=[*SCENARIOS, *ALONE], metavar="ROW",
-        help="measure this row (%(choices)s) and keep the others' results; repeatable")  # fmt: skip
+    add("--minutes", type=float, default=17, metavar="N", help="begin no round that would end later (%(default)s)")
+    add("--runs", type=int, default=5, metavar="N", help="the most rounds of each comparison (%(default)s)")
+    add("--only", action="append", choices=NAMES, metavar="ROW",
+        help="measure this row (%(choices)s) anew and keep the others' results; repeatable")  # fmt: skip
+    add("--resume", action="store_true", help="keep all results, and add the rounds that they lack")
     add("--tiny", action="store_true", help="only show that the rows work, with a few clients")
     add("--json", type=Path, default=RESULTS, metavar="PATH", help="results file")
     return parser.parse_args(arguments)
 
 
+def _kept_runs(options: argparse.Namespace) -> dict[str, list[Any]]:
+    """Return the earlier results that the options keep, without those of another size."""
+    earlier = json.loads(options.json.read_text()) if options.json.exists() else {}
+    if not (options.only or options.resume) or earlier.get("is_tiny") != options.tiny:
+        return {}
+    return {key: found for key, found in earlier["runs"].items() if key.split()[0] not in (options.only or ())}
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command line. Returns 0 if no benchmark failed."""
+    """Run the command line. Returns 0 if every row has enough rounds."""
     options, began = _parse(arguments), time.monotonic()
     if os.geteuid() != 0:
         print("bench: needs root, for network namespaces and packet sockets", file=sys.stderr)
         return 2
-    names = options.only or [*SCENARIOS, *ALONE]
-    earlier = json.loads(options.json.read_text()).get("runs", {}) if options.only and options.json.exists() else {}
-    runs = {key: found for key, found in earlier.items() if key.split()[0] not in names}
     with tempfile.TemporaryDirectory(prefix="ddhcp-bench-") as directory:
-        results = {"machine": machine(Path(directory)), "runs": runs}
+        results = {"machine": machine(Path(directory)), "is_tiny": options.tiny, "runs": _kept_runs(options)}
     options.json.parent.mkdir(parents=True, exist_ok=True)
     print(f"measuring {package()}", file=sys.stderr)
-    status = 0
-    for job, result in measure(plan(names, options.runs, is_tiny=options.tiny), 60 * options.minutes):
-        has_failed = isinstance(result, JobError)
-        status |= has_failed
-        runs.setdefault(job.key, []).append(None if has_failed else result)
+    wanted = rows(options.only or NAMES, is_tiny=options.tiny)
+    most_rounds = 1 if options.tiny else MIN_ROUNDS if options.resume else options.runs
+    for job, result in measure(wanted, results, most_rounds, 60 * options.minutes):
         options.json.write_text(json.dumps(results, indent=1) + "\n")
-        outcome = f"FAILED: {result}" if has_failed else "done"
-        print(f"{time.monotonic() - began:5.0f} s  {job.key}: {outcome}", file=sys.stderr, flush=True)
+        print(f"{time.monotonic() - began:5.0f} s  {job.key}: {_outcome(result)}", file=sys.stderr, flush=True)
     print(report(results))
-    return status
+    if options.tiny:
+        return int(not all(row.counted(results) for row in wanted))
+    if lacking := shortcomings(results, wanted):
+        print("bench: too few rounds; --resume adds them", *lacking, sep="\n  ", file=sys.stderr)
+    return int(bool(lacking))

@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 DDHCP, PURE, KEA, ISC, DNSMASQ, CEILING = "ddhcp", "ddhcp-py", "kea", "isc-dhcpd", "dnsmasq", "ceiling"
+UNPROBED, KEA_SYNCED = "ddhcp-unprobed", "kea-postgresql"
 PROGRAM_TITLES = {
     DDHCP: "ddhcp", PURE: "ddhcp in pure Python", KEA: "Kea", ISC: "ISC dhcpd", DNSMASQ: "dnsmasq",
+    UNPROBED: "ddhcp without probes", KEA_SYNCED: "Kea on PostgreSQL, which syncs",
     CEILING: "an echo: the generator's limit",
 }  # fmt: skip
 
@@ -15,7 +17,8 @@ PROGRAM_TITLES = {
 class Scenario:
     """A network with one or two servers.
 
-    ``rival`` runs in turn with ddhcp; ``others`` are measured only once. ``is_routed``: the servers share no link.
+    ``rival`` and ``variants`` run in turn with ddhcp; ``others`` are measured only once. ``is_routed``: the servers
+    share no link. ``times_first_client``: the subnet's very first client is timed as well.
     """
 
     name: str
@@ -25,22 +28,26 @@ class Scenario:
     is_routed: bool = False
     is_ipv6: bool = False
     is_dns: bool = False
+    times_first_client: bool = False
     rival: str = KEA
+    variants: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
 
 
-SINGLE = Scenario("single", "one server", others=(PURE, ISC, DNSMASQ, CEILING))
+SINGLE = Scenario("single", "one server", variants=(UNPROBED, PURE, KEA_SYNCED), others=(ISC, DNSMASQ, CEILING))
 PAIR = Scenario("pair", "a pair", 2)
+RELAYED = Scenario("relayed", "one server, relayed", is_relayed=True, times_first_client=True)
+IPV6 = Scenario("ipv6", "DHCPv6, one server", is_ipv6=True, times_first_client=True)
 DNS = Scenario("dns", "DNS answers", is_dns=True, rival=DNSMASQ)
 SCENARIOS = {
     each.name: each
     for each in (
         SINGLE,
         PAIR,
-        Scenario("relayed", "one server, relayed", is_relayed=True),
+        RELAYED,
         Scenario("relayed-pair", "a pair, relayed", 2, is_relayed=True),
         Scenario("routed-pair", "a pair 20 ms apart, relayed", 2, is_relayed=True, is_routed=True),
-        Scenario("ipv6", "DHCPv6, one server", is_ipv6=True),
+        IPV6,
         Scenario("ipv6-pair", "DHCPv6, a pair", 2, is_ipv6=True),
         DNS,
     )

@@ -30,27 +30,44 @@ BURST = 200
 CLIENTS = 48_000
 PHASE_S = 1.5
 WINDOW = 64
+START_S = 6.0  # for a single server to start and fall idle, if no client may ask whether it is ready
 SETTLE_S = 1.0  # before the burst and the new clients
 
 
 @contextmanager
 def serving(scenario: Scenario, program: str, count: int, more_settings: str = "") -> Iterator[tuple[Servers, Crowd]]:
     """Start the servers under test, create ``count`` clients, and wait for a first offer. Raises OSError."""
+    with _started(scenario, program, count + 1, more_settings) as (servers, clients):
+        _wait_for_offer(servers, clients)
+        yield servers, clients
+
+
+def _wait_for_offer(servers: Servers, clients: Crowd) -> None:
+    servers.wait_until(lambda: clients.probe(clients.count - 1, 1.0), "an offer")
+    time.sleep(SETTLE_S)
+
+
+@contextmanager
+def _started(scenario: Scenario, program: str, count: int, more_settings: str = "") -> Iterator[tuple[Servers, Crowd]]:
     with running(scenario, program, more_settings) as servers, ExitStack() as stack:
         clients: Crowd
         if scenario.is_ipv6:
-            clients = Clients6(stack.enter_context(closing(MulticastLink(LAN_END, count + 1))))
+            clients = Clients6(stack.enter_context(closing(MulticastLink(LAN_END, count))))
         else:
-            frames = ClientFrames(count + 1, broadcast=program == DNSMASQ)  # its unicasts fill the neighbour table
+            frames = ClientFrames(count, broadcast=program == DNSMASQ)  # its unicasts fill the neighbour table
             link = (
                 RelayLink(frames, scenario.servers)
                 if scenario.is_relayed
                 else BatchLink(LAN_END, CLIENT_PORT, FRAME_SIZE, frames.buffer, SLOT_SIZE)
             )
             clients = Clients(stack.enter_context(closing(link)), frames)
-        servers.wait_until(lambda: clients.probe(count, 1.0), "an offer")
-        time.sleep(SETTLE_S)
         yield servers, clients
+
+
+def _at_once(clients: Crowd, arriving: range) -> dict[str, float | int | None]:
+    """Start these clients at the same instant, and wait until all are bound."""
+    outcome = OpenLoop(clients, random.Random(1)).run(arriving, 0.0, PATIENCE_S)
+    return {**outcome.summary(), "slowest_ms": quantile_ms(outcome.bound_ns, 1.0)}
 
 
 def measure(scenario: Scenario, program: str, count: int = CLIENTS, phase_s: float = PHASE_S) -> dict[str, Any]:
@@ -61,16 +78,22 @@ def measure(scenario: Scenario, program: str, count: int = CLIENTS, phase_s: flo
     if scenario.is_dns:
         with running(scenario, program) as servers:
             return {"answers": dns_load.measure(servers, WINDOW, 2 * phase_s)}
-    with serving(scenario, program, count + BURST) as (servers, clients):
+    with _started(scenario, program, count + BURST + 1) as (servers, clients):
+        first = None
+        if scenario.times_first_client:
+            time.sleep(START_S)
+            first = _at_once(clients, range(count + BURST, clients.count))
+        _wait_for_offer(servers, clients)
         idle_mb = servers.memory_mb()
-        burst = OpenLoop(clients, random.Random(1)).run(range(count, count + BURST), 0.0, PATIENCE_S)
+        burst = _at_once(clients, range(count, count + BURST))
         time.sleep(SETTLE_S)
         loop = ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s)
         ramp, acquired = loop.acquire(range(count // 3)), loop.acquire(range(count // 3, count))
         time.sleep(SETTLE_S / 2)
         lease_bytes = (servers.memory_mb() - idle_mb) * 1e6 / len(clients.bound_clients(range(count + BURST)))
         return {
-            "burst": {**burst.summary(), "slowest_ms": quantile_ms(burst.bound_ns, 1.0)},
+            "first": first,
+            "burst": burst,
             "ramp": ramp.summary(),
             "acquire": {**acquired.summary(), "duplicates": clients.duplicates()},
             "renew": loop.renew(range(count)).summary(),

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
-from bench.document import END, MARK, PAGES, SECTIONS, fill, report
+from bench.document import END, MARK, PAGES, SECTIONS, fill, main, report
+from bench.rounds import rows
 
 MACHINE = {
     "cores": 2, "processor": "some", "kernel": "6", "python": "3.11", "memory_mb": 24000, "sync_p50_ms": 0.2,
-    "version": "0.4.0", "load_before": 0.1, "is_compiled": True, "kea": "2.6.3",
+    "version": "0.5.0", "is_compiled": True, "kea": "3.0.4",
 }  # fmt: skip
 
 
@@ -17,23 +19,89 @@ def results(*rates: float | None, duplicates: int = 0) -> dict[str, Any]:
     """Return the results of one server at these rates, beside Kea at 1,000 a second. None is a failed run."""
 
     def run(rate: float | None) -> object:
-        return rate and {"acquire": {"per_s": rate, "server_cpu_us": 1e5 / rate, "duplicates": duplicates}}
+        return rate and {
+            "other_load": 0.0,
+            "acquire": {"per_s": rate, "server_cpu_us": 1e5 / rate, "duplicates": duplicates},
+        }
 
-    return {"machine": MACHINE, "runs": {"single ddhcp": [*map(run, rates)], "single kea": [run(1000.0)] * len(rates)}}
+    runs = {"single ddhcp": [*map(run, rates)], "single kea": [run(1000.0)] * len(rates)}
+    return {"machine": MACHINE, "is_tiny": False, "runs": runs}
+
+
+def complete():
+    """Return three idle rounds of every row, in which ddhcp is twice as fast as the others, and waits 250 ms."""
+
+    def run(key):
+        is_ours = "ddhcp" in key
+        wait, rate = {"slowest_ms": 250 if is_ours else 4}, {"per_s": 2000 if is_ours else 1000}
+        return {"other_load": 0.02, "acquire": rate, "renew": rate, "burst": wait, "first": wait}
+
+    runs = {job.key: [run(job.key) for _ in range(row.needed)] for row in rows() for job in row.jobs}
+    return {"machine": MACHINE, "is_tiny": False, "runs": runs}
+
+
+@pytest.fixture
+def write(tmp_path):
+    """Return a function that runs `make performance` on some results, and returns its status and the page."""
+
+    def write(found):
+        page, path = tmp_path / "page.md", tmp_path / "bench.json"
+        page.write_text("".join(f"{MARK.format(name)} old {END}" for name in ("machine", "headlines")))
+        path.write_text(json.dumps(found))
+        return main(path, [page]), " ".join(page.read_text().split())
+
+    return write
 
 
 @pytest.mark.parametrize(
-    ("rates", "row", "claim"),
+    ("rates", "row"),
     [
-        ((1200, 2000, 1500), "1,500 | 1,000 | 1.50 (1.20 to 2.0) | 3 | faster | 67 / 100", "1.20 to 2.0 times as many"),
-        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | 3 | a tie", "about as many"),
-        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | 3 | slower", "0.50 to 0.90 times as many"),
-        ((1200, None, 1500), "| 2 | too few runs", "an unmeasured number of"),
+        ((1200, 2000, 1500), "1,500 | 1,000 | 1.50 (1.20 to 2.0) | 3 | faster | 67 / 100"),
+        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | 3 | a tie"),
+        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | 3 | slower"),
     ],
 )
-def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...], row: str, claim: str) -> None:
+def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...], row: str) -> None:
     assert row in SECTIONS["new clients"](results(*rates)).splitlines()[2]
-    assert f"one server handles {claim} new clients" in " ".join(SECTIONS["headlines"](results(*rates)).split())
+
+
+def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) -> None:
+    found = complete()
+    for run in found["runs"]["ipv6 ddhcp"]:
+        run["acquire"] = {"per_s": 500}
+    status, page = write(found)
+    assert status == 0
+    assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
+    assert "| one server in pure Python | 2,000 (2.0 " in page
+    assert "Kea is ahead in: * new clients per second (DHCPv6, one server: 0.50 times Kea's rate) * the slowest" in page
+    assert "the first client of a relayed subnet (4 ms against 250 ms)" in page
+    assert "Other work took at most 2 % of the machine" in page
+
+
+@pytest.mark.parametrize(
+    ("spoil", "message"),
+    [
+        (lambda x: x["runs"]["pair kea"][1].update(other_load=0.3), "0 runs failed, and 1 were on a busy machine"),
+        (lambda x: x["runs"]["single kea-postgresql"].pop(), "single ddhcp: 2 of 3 rounds"),
+        (lambda x: x["runs"].update(mesh=[None]), "mesh: 0 of 1 rounds; 1 runs failed"),
+        (lambda x: x.update(is_tiny=True), "not those of a full"),
+    ],
+    ids=["busy", "few", "failed", "tiny"],
+)  # fmt: skip
+def test_no_page_is_written_from_a_busy_machine_or_too_few_rounds(write, capsys, spoil, message) -> None:
+    found = complete()
+    spoil(found)
+    status, page = write(found)
+    assert (status, page.count(" old ")) == (1, 2)
+    assert message in capsys.readouterr().err
+
+
+def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
+    found = complete()
+    found["runs"]["pair ddhcp"].append({"other_load": 0.5, "acquire": {"per_s": 1}})
+    found["runs"]["pair kea"].append({"other_load": 0.0, "acquire": {"per_s": 1000}})
+    assert "| a pair | 2,000 | 1,000 | 2.0 (2.0 to 2.0) | 3 | faster" in report(found)
+    assert "Runs left out: 1 for more load" in write(found)[1]
 
 
 def test_a_row_without_results_is_marked_not_measured() -> None:
@@ -50,7 +118,7 @@ def test_only_marked_sections_are_replaced() -> None:
     assert filled.startswith("before\n")
     assert filled.endswith("after\n")
     assert "old" not in filled
-    assert "Kea 2.6.3" in filled
+    assert "Kea 3.0.4" in filled
     assert fill(filled, results()) == filled
 
 

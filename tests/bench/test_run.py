@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from bench.run import ALONE, Job, run_job
+from bench.rounds import ALONE, Job
+from bench.run import run_job
 from bench.scenarios import CEILING, DDHCP
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -18,6 +19,7 @@ def test_every_client_is_served(scenario: str, program: str) -> None:
     done = found["burst"]["bound"], found["ramp"]["done"], found["acquire"]["done"], found["renew"]["done"]
     assert done == (200, 100, 200, 300)
     assert found["acquire"]["duplicates"] == 0
+    assert scenario != "ipv6" or found["first"]["bound"] == 1
 
 
 def test_every_management_command_succeeds() -> None:

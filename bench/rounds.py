@@ -1,0 +1,94 @@
+"""Which runs the benchmark needs, and which of them count."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from bench.scenarios import DDHCP, SCENARIOS
+
+MIN_ROUNDS = 3  # of a comparison; fewer say nothing about the spread
+MAX_OTHER_LOAD = 0.1  # the share of all cores that other programs and the hypervisor may take during a run
+# The benchmarks of ddhcp alone, with the arguments for --tiny.
+ALONE = {
+    "management": ("--leases", "200", "--reservations", "100", "--subnets", "5"),
+    "startup": ("--leases", "100"),
+    "recovery": ("--leases", "200"),
+    "roam": ("--clients", "20", "--rounds", "2"),
+    "mesh": ("--nodes", "2", "--clients", "20", "--within", "1"),
+}
+NAMES = (*SCENARIOS, *ALONE)
+_TINY = ("--clients", "300", "--seconds", "0.3")
+
+# "machine"; "is_tiny"; "runs": by a job's key, its result in each round, with its "other_load", or None if it failed.
+Results = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """One run of a benchmark module that prints JSON. ``key`` names its results."""
+
+    key: str
+    module: str
+    arguments: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """The jobs that run back to back in each round. A row with one job compares nothing, and needs one round."""
+
+    name: str
+    jobs: tuple[Job, ...]
+
+    @property
+    def needed(self) -> int:
+        """The number of rounds without which no page is written."""
+        return MIN_ROUNDS if len(self.jobs) > 1 else 1
+
+    def tried(self, results: Results) -> int:
+        """Return how many rounds were begun."""
+        return max(len(results["runs"].get(job.key, ())) for job in self.jobs)
+
+    def counted(self, results: Results) -> int:
+        """Return in how many rounds all jobs succeeded on an idle machine."""
+        return sum(map(all, zip(*(undisturbed(results, job.key) for job in self.jobs), strict=False)))
+
+    def failures(self, results: Results) -> int:
+        """Return how many jobs have failed."""
+        return sum(results["runs"].get(job.key, []).count(None) for job in self.jobs)
+
+
+def rows(names: Sequence[str] = NAMES, *, is_tiny: bool = False) -> list[Row]:
+    """Return the rows with these names, the most important first."""
+
+    def row(name: str, *programs: str) -> Row:
+        sizes = _TINY if is_tiny else ()
+        return Row(name, tuple(Job(f"{name} {x}", "bench.throughput", (name, x, *sizes)) for x in programs))
+
+    scenarios = [SCENARIOS[name] for name in names if name in SCENARIOS]
+    return [
+        *(row(each.name, DDHCP, each.rival, *each.variants) for each in scenarios),
+        *(Row(x, (Job(x, f"bench.{x}", ALONE[x] if is_tiny else ()),)) for x in names if x in ALONE),
+        *(row(each.name, program) for each in scenarios for program in each.others),
+    ]
+
+
+def undisturbed(results: Results, key: str) -> list[Any]:
+    """Return a job's result in each round, None where it failed or the machine was busy. Load spoils no tiny run."""
+    runs = results["runs"].get(key, [])
+    return [run if run and (results["is_tiny"] or run["other_load"] <= MAX_OTHER_LOAD) else None for run in runs]
+
+
+def shortcomings(results: Results, wanted: Sequence[Row]) -> list[str]:
+    """Return a line for each row that has too few rounds, with the cause."""
+    lines = []
+    for row in wanted:
+        if row.counted(results) < row.needed:
+            failed = row.failures(results)
+            busy = sum(undisturbed(results, job.key).count(None) for job in row.jobs) - failed
+            lines.append(
+                f"{row.jobs[0].key}: {row.counted(results)} of {row.needed} rounds; "
+                f"{failed} runs failed, and {busy} were on a busy machine"
+            )
+    return lines
