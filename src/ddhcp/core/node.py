@@ -201,7 +201,7 @@ class Node:
     def _on_stop(self, event: e.Stop, now: float) -> None:
         if self._context.stopping:
             return
-        self._context.stopping, self._context.stopping_since = True, now
+        self._context.stopping_since = now
         self._own_blocks.abandon()
         self._components.claims.on_stop()
         self._components.ack_gate.run(now)

@@ -107,7 +107,6 @@ class Context:
         self.served: tuple[ServedLink, ...] = ()
         self.served_addresses = self.ever_served = AddressSet()
         self.subnets_digest = b""
-        self.stopping = False
         self.stopping_since = math.inf
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
@@ -156,6 +155,11 @@ class Context:
         """Return whether a safety mechanism is enabled; always true outside the simulator."""
         without = self.config.without
         return not without or safeguard not in without
+
+    @property
+    def stopping(self) -> bool:
+        """Whether the node is shutting down."""
+        return self.stopping_since < math.inf
 
     @property
     def claim_lifetime_s(self) -> int:
