@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.daemon.core_config import node_config
+from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS
 from ddhcp.settings import parse, schema
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -26,6 +27,14 @@ def test_generated_documents_are_up_to_date() -> None:
     command = [sys.executable, str(ROOT / "tools" / "documents.py"), "--check"]
     result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr
+
+
+def test_each_event_is_documented_with_its_fields() -> None:
+    rows = dict(re.findall(r"^\| `(\S+)` \|.*\|(.*)\|$", (ROOT / "docs/events.md").read_text(), re.MULTILINE))
+    for event in EVENTS:
+        own = re.findall(r"(?:^|;) `(\w+)`", rows[event.name])
+        common = [field for name in re.findall(r"^ \*(\w+)\*", rows[event.name]) for field in FIELD_SETS[name]]
+        assert sorted(own + common) == sorted(event.fields), event.name
 
 
 @pytest.mark.parametrize("text", EXAMPLES)

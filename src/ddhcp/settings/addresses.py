@@ -44,6 +44,13 @@ class _Address:
         return 'an IPv4 address, as "10.0.0.1"'
 
 
+class _ReservedAddress(_Address):
+    """The IPv4 part of a reservation's address. ``families.read_fields`` splits the IPv6 part off first."""
+
+    def describe(self) -> str:
+        return "an IPv4 address, an IPv6 address, or a list of both"
+
+
 class _Router(_Address):
     def parse(self, text: str) -> ipaddress.IPv4Address:
         if is_ipv6(text):
@@ -200,6 +207,7 @@ class _Range:
 
 
 ADDRESS = _Address()
+RESERVED_ADDRESS = _ReservedAddress()
 ROUTER = _Router()
 NETWORK = _Network()
 SOURCE = _NetworkOrAddress()

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from ..core import config as core
 from ..core import policy
 from ..core.ipv6.prefix import Range6
-from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, ROUTER, SOURCE, AddressRange
+from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, RESERVED_ADDRESS, ROUTER, SOURCE, AddressRange
 from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, SUBNET6, EitherFamily, PrefixPool
 from .durations import LeaseTime, Seconds
 from .option_match import PORT, SENT, Port
@@ -89,7 +89,7 @@ PREFERRED_LIFETIME: Setting[int | None] = Setting(
     "the lease time", example="8h", reloadable=True,
 )  # fmt: skip
 BOOT_URL: Setting[str | None] = Setting(
-    "boot-url", Text("a URL", empty=True), None, "Boot file URL for network boot over IPv6 (DHCPv6 option 59)", "none",
+    "boot-url", Text("a URL", empty=True), None, "Boot file URL for DHCPv6 (option 59)", "none",
     example="tftp://[2001:db8:1::2]/boot.efi", reloadable=True,
 )  # fmt: skip
 FORCED6: Setting[tuple[int, ...]] = Setting(
@@ -144,8 +144,8 @@ AUTHORITATIVE = Setting(
 )  # fmt: skip
 RAPID_COMMIT = Setting(
     "dhcp.rapid-commit", BOOLEAN, _policy.rapid_commit,
-    "Answer a DISCOVER with an ACK if the client asks for Rapid Commit (RFC 4039). If two servers answer, the unused "
-    "address stays leased until it expires. To avoid that, run traffic between servers over the client interface",
+    "Honour Rapid Commit (RFC 4039). If two servers answer, the unused address stays leased; servers whose "
+    "peer traffic uses the client interface avoid that",
     reloadable=True,
 )  # fmt: skip
 DENY: Setting[_Names] = Setting(
@@ -154,14 +154,13 @@ DENY: Setting[_Names] = Setting(
 )  # fmt: skip
 RELAYS: Setting[_Networks] = Setting(
     "dhcp.relays", _SOURCES, (),
-    "Accepted relay agents (giaddr or link-address), in addition to those listed in subnets. While no IPv6 relay is "
-    "listed, any IPv6 relay is accepted",
+    "Relay agents (giaddr or link-address) accepted for all subnets. While no IPv6 relay is listed anywhere, "
+    "any IPv6 relay is accepted",
     example=["10.0.5.1"], reloadable=True,
 )  # fmt: skip
 RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "dhcp.relay-interfaces", ListOf(INTERFACE, MAX_LIST), (),
-    "Interfaces on which configured relay agents are accepted even if the route back to them uses another interface "
-    "(asymmetric routing)", example=["uplink0"], reloadable=True,
+    "Interfaces that accept configured relay agents despite asymmetric routes", example=["uplink0"], reloadable=True,
 )  # fmt: skip
 RANGES: Setting[_Ranges] = Setting(
     "dhcp.ranges", _RANGES, (), "Ranges to lease dynamically in the networks of the client interfaces",
@@ -186,7 +185,7 @@ LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
 
 PROBE = Setting(
     "conflicts.probe", Choice(*(each.value for each in policy.Probe)), _conflicts.probe.value,
-    "Which addresses are probed before an offer, by ARP or by ICMP echo behind relays: none, reused ones, or all",
+    "Which addresses are probed before an offer: by ARP, or by ICMP echo behind relays",
     reloadable=True,
 )  # fmt: skip
 PROBE_TIMEOUT = Setting(
@@ -204,7 +203,7 @@ PROBATION = Setting(
 )  # fmt: skip
 DECLINES_PER_CLIENT = Setting(
     "conflicts.declines-per-client", Integer(1, 1000), _conflicts.declines_per_client,
-    "Maximum DECLINEs accepted per client within the probation period (conflicts.probation)", reloadable=True,
+    "Maximum DECLINEs per client within conflicts.probation", reloadable=True,
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
@@ -220,13 +219,13 @@ LIMITS: dict[str, Setting[float]] = {
             "Maximum client identifiers with a lease per MAC address; the least recently used is evicted. 0: no limit",
         ),
         ("discover_per_s", _RATE, "Maximum DISCOVERs per second per MAC address. 0: no limit"),
-        ("discover_burst", _COUNT, "Token bucket size of the DISCOVER rate limit per MAC address. 0 acts as 1"),
+        ("discover_burst", _COUNT, "Burst size for discover-per-second. 0 acts as 1"),
         ("total_discover_per_s", _RATE, "Maximum DISCOVERs per second from all new clients together. 0: no limit"),
-        ("total_discover_burst", _COUNT, "Token bucket size of the server-wide DISCOVER rate limit. 0 acts as 1"),
+        ("total_discover_burst", _COUNT, "Burst size for total-discover-per-second. 0 acts as 1"),
         ("nak_per_s", _RATE, "Maximum NAKs per second per MAC address. 0: no limit"),
-        ("nak_burst", _COUNT, "Token bucket size of the NAK rate limit per MAC address. 0 acts as 1"),
+        ("nak_burst", _COUNT, "Burst size for nak-per-second. 0 acts as 1"),
         ("total_nak_per_s", _RATE, "Maximum NAKs per second to all clients. 0: no limit"),
-        ("total_nak_burst", _COUNT, "Token bucket size of the server-wide NAK rate limit. 0 acts as 1"),
+        ("total_nak_burst", _COUNT, "Burst size for total-nak-per-second. 0 acts as 1"),
     )
 }  # fmt: skip
 
@@ -260,8 +259,8 @@ HOST_CALLED: Setting[tuple[str, ...]] = Setting(
     "Match the host name that the client sends, ignoring case; any client can forge it",
 )  # fmt: skip
 HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
-    "address", ADDRESS, None,
-    "Reserved IP address, anywhere in a subnet. It may also be an IPv6 address, or a list with one of each family",
+    "address", RESERVED_ADDRESS, None,
+    "Reserved address, anywhere in a subnet",
     "none: the host gets a dynamic address",
 )  # fmt: skip
 HOST_ADDRESS6: Setting[IPv6Address | None] = Setting("address6", ADDRESS6, None, "The IPv6 part of `address`")

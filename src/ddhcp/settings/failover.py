@@ -12,7 +12,7 @@ _TIMER = Seconds(30, 365 * 86400)  # at least twice the time that failure detect
 
 
 class _PeerDownTimer:
-    """Setting type for the delay until a silent peer is declared down: a duration, "auto" or "never"."""
+    """Setting type for the delay until an unreachable peer is declared down: a duration, "auto" or "never"."""
 
     metavar = "TIME"
 
@@ -40,15 +40,14 @@ LEAD_TIME = Setting(
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
-    'When a silent peer is declared down, so that its free addresses can be taken over. "auto": after two lease times '
-    'plus 100 s, but "never" beside a routed peer without a common client link. "never": only '
-    'by `ddhcpctl peer-down NODE`',
+    'When an unreachable peer is declared down. "auto": after about two lease times, but "never" without a common '
+    'client link. "never": only by `ddhcpctl peer-down NODE`',
     reloadable=True,
 )  # fmt: skip
 SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)
 
 
 def peer_down_after_s(settings: Settings) -> int | None:
-    """Return the seconds until a silent peer is declared down, as :class:`~ddhcp.core.NodeConfig` takes it."""
+    """Return the seconds until an unreachable peer is declared down, as :class:`~ddhcp.core.NodeConfig` takes it."""
     value = settings[PEER_DOWN_AFTER]
     return _KEYWORDS[value] if isinstance(value, str) else value

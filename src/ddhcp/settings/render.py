@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -117,9 +118,15 @@ def reference() -> str:
         if own := settings_in(table):
             parts.append(f"### `[{table}]`\n\n{about}" if table else "### Top-level settings")
             parts.append(_reference_table(own))
+    uses = Counter(setting for entries in ENTRIES for setting in entries.settings)
+    common = [setting for setting, count in uses.items() if count > 1]
     for entries in ENTRIES:
-        parts.append(f"### `[[{entries.name}]]`\n\n{entries.help}")
-        parts.append(_reference_table(entries.settings, entries))
+        keys = ", ".join(f"`{setting.name}`" for setting in entries.settings if setting in common)
+        parts.append(f"### `[[{entries.name}]]`\n\n{entries.help} [Common keys](#common-keys): {keys}.")
+        parts.append(_reference_table((setting for setting in entries.settings if setting not in common), entries))
+    overrides = ", ".join(f"`{setting.name}`" for setting in dhcp.PROFILE)
+    parts.append(f"### Common keys\n\nReservations, classes and subnets also take these keys of `[dhcp]`: {overrides}.")
+    parts.append(_reference_table(common))
     return "\n\n".join(parts) + "\n"
 
 
@@ -129,7 +136,7 @@ def option_table() -> str:
     for code, info in OPTIONS.items():
         if code not in OWN_OPTIONS:
             names = ", ".join(f"`{name}`" for name in (info.name, *option_aliases(code)))
-            rows.append(f"| {code} | {names} | {_abbreviate(info.kind.value)} |")
+            rows.append(f"| {code} | {names} | {abbreviate(info.kind.value)} |")
     return "\n".join(rows) + "\n"
 
 
@@ -139,20 +146,26 @@ def _reference_table(settings: Iterable[Setting[object]], entries: Entries | Non
         key = f"{entries.name}.{setting.key}" if entries else setting.key
         names = ", ".join(f"`{name}`" for name in (key, *setting.flags))
         meaning = setting.help + (". The flag turns this off" if setting.flag_value is False else "")
-        meaning += ". Needs a restart" if needs_restart(setting) else ""
+        meaning += " *(restart)*" if needs_restart(setting) else ""
         default = "required" if entries and setting.name in entries.required else default_of(setting)
-        cells = (names, meaning, _abbreviate(setting.kind.describe()), default)
+        cells = (names, meaning, abbreviate(setting.kind.describe()), default)
         rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     return "\n".join(rows)
 
 
-# Abbreviations of type descriptions for the tables; the page explains the syntax once.
+# Abbreviations of type descriptions for the tables; the pages explain the syntax once.
 _ABBREVIATIONS = (
-    (r"[0-9]+ to [0-9]+ seconds.*", "duration (seconds)"),
+    (r"[0-9]+ to [0-9]+ seconds.*", "duration"),
+    (r"^seconds, or text .*", 'duration or "infinite"'),
+    (r"^true or false$", "boolean"),
     (r"^a list of numbers from ", "list: "),
     (r"^a list of |number from ", ""),
-    (r"^seconds, or text .*", 'duration or "infinite"'),
-    (r"all of it in hexadecimal", "raw bytes in hexadecimal"),
+    (r"\b0 to 255$", "uint8"),
+    (r"\b0 to 65535$", "uint16"),
+    (r"\b0 to 4294967295$", "uint32"),
+    (r"^bytes in hexadecimal$", "bytes"),
+    (r' \("(1|3561)=0a0b".*', ""),
+    (r"\bIPv4 or IPv6\b", "IP"),
     (r', as "[^"]*"( or "[^"]*")?', ""),
     (r"^a list, each ", "list: "),
     (r"^(.*), or a list of these$", r"list: \1"),
@@ -161,7 +174,8 @@ _ABBREVIATIONS = (
 )
 
 
-def _abbreviate(text: str) -> str:
+def abbreviate(text: str) -> str:
+    """Shorten the description of a value type for a table of the manual."""
     for pattern, shorter in _ABBREVIATIONS:
         text = re.sub(pattern, shorter, text)
     return text

@@ -81,8 +81,7 @@ SERVER_INTERFACE = Setting(
 )  # fmt: skip
 CLIENT_INTERFACES = Setting(
     "client-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), ("client0",),
-    "Interfaces on which to serve DHCP; for DHCPv4, each needs an IPv4 address. With an empty list the node talks to "
-    "its peers but serves no clients",
+    "Interfaces on which to serve DHCP; for DHCPv4, each needs an IPv4 address. An empty list serves no clients",
     example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
     flag_help="serve DHCP on IFACE (DHCPv4 needs an IPv4 address); repeatable",
 )  # fmt: skip
@@ -106,15 +105,13 @@ SERVER_DUID: Setting[bytes | None] = Setting(
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
-    "IPv4 prefix to lease addresses from, /8 to /30, besides any [[subnet]]. Peers that run the C daemon ddhcpd share "
-    "only this prefix",
+    "IPv4 prefix to lease addresses from, /8 to /30, besides any [[subnet]]. Classic nodes share only this prefix",
     "the networks of the client interfaces", example="10.0.0.0/16", flags=("-N", "--network"), reloadable=True,
     flag_help="prefix to serve, /8 to /30",
 )  # fmt: skip
 BLOCK_BITS = Setting(
     "block-bits", Integer(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,
-    "Size of the address blocks that nodes claim from the pool, as a power of two (5 means 32 addresses). Must be the "
-    "same on all nodes",
+    "Size of the address blocks, as a power of two (5 means 32 addresses). Must be the same on all nodes",
     flags=("-b", "--block-bits"), flag_help="a block has 2^BITS addresses, 0 to 7",
 )  # fmt: skip
 
@@ -135,14 +132,13 @@ TENTATIVE_TIMEOUT = Setting(
 )  # fmt: skip
 BLOCK_TIMEOUT = Setting(
     "claiming.block-timeout", Seconds(1, core.MAX_BLOCK_TIMEOUT_S), core.DEFAULT_BLOCK_TIMEOUT_S,
-    "How long this node owns an empty address block after each announcement to its peers. Blocks with leases are "
-    "owned for longer",
+    "Lifetime of a claim on an empty address block. Blocks with leases are claimed for longer",
     flags=("-B", "--block-timeout"), reloadable=True,
     flag_help="lifetime of a claim on an empty block",
 )  # fmt: skip
 NEEDLESS_TIMEOUT = Setting(
     "claiming.needless-timeout", Seconds(0, _YEAR_S), core.DEFAULT_NEEDLESS_TIMEOUT_S,
-    "Return a surplus address block to the shared pool after it has been unused for this long",
+    "Idle time after which a surplus address block returns to the pool",
     flags=("-n", "--needless-timeout"), reloadable=True, flag_help="release a surplus block after this idle time",
 )  # fmt: skip
 SPARE_LEASES = Setting(
@@ -158,13 +154,12 @@ PREFER_AVAILABILITY = Setting(
 )  # fmt: skip
 MAX_NEW_BLOCKS = Setting(
     "claiming.max-new-blocks", Integer(1, 65536), core.DEFAULT_MAX_NEW_BLOCKS_PER_MIN,
-    "Maximum number of address blocks that this node claims per minute in one subnet",
+    "Maximum address blocks claimed per minute in one subnet",
     reloadable=True,
 )  # fmt: skip
 LEARNING_PHASE = Setting(
     "claiming.learning-phase", BOOLEAN, True,
-    "At startup, learn which address blocks peers own before claiming any: a few seconds, or up to block-timeout with "
-    "peers that run the C daemon ddhcpd",
+    "At startup, learn which address blocks peers own before claiming any",
     flags=("-L", "--no-learning"), flag_value=False, flag_help="skip the learning phase at startup",
 )  # fmt: skip
 
@@ -172,28 +167,26 @@ LEARNING_PHASE = Setting(
 
 KEY_FILE: Setting[str | None] = Setting(
     "swarm.key-file", PATH, None,
-    "File with the shared secret that authenticates peers. In a directory of such files, all keys are accepted, and "
-    "the one whose name sorts last signs messages",
+    "File with the key that authenticates peers, or a directory of keys, of which the last by name signs",
     "none: peers are not authenticated", example="/etc/ddhcp/keys", flags=("--key-file",),
     flag_help="shared key for authenticating peers, or a directory of keys (default: none)",
 )  # fmt: skip
 KEY_MODE = Setting(
     "swarm.key-mode", Choice("strict", "mixed"), "strict",
-    '"strict" accepts only authenticated peers; "mixed" also accepts others, for rolling out a peer authentication key',
+    '"strict" accepts only authenticated peers; "mixed" also accepts others, to roll out a key',
     flags=("--key-mode",), reloadable=True,
     flag_help="accept only authenticated peers (strict), or others too (mixed)",
 )  # fmt: skip
 PEERS: Setting[tuple[str, ...]] = Setting(
     "swarm.peers", ListOf(Text("an IP address or a host name", "HOST", check_peer_host), MAX_PEERS), (),
-    f"Servers that multicast does not reach, {MAX_PEERS} at most. Naming one member of the swarm is enough, and this "
-    "server's own addresses are ignored. Requires `swarm.key-file`",
+    f"Servers that multicast does not reach, {MAX_PEERS} at most. One member of the swarm is enough; own addresses "
+    "are ignored. Requires `swarm.key-file`",
     "none", example=["10.2.0.2"], flags=("--peer",), reloadable=True,
     flag_help="address or name of a server in another network; needs the key; repeatable",
 )  # fmt: skip
 ROUTED_PORT = Setting(
     "swarm.routed-port", Integer(0, 65535, "PORT"), 1236,
-    "UDP port for servers that are reached by address. Must be the same on all nodes. Every node with a key and "
-    "without etcd listens on it; 0 turns that off",
+    "UDP port for routed peers, open on nodes with a key and without etcd; 0 closes it. Must be the same on all nodes",
 )  # fmt: skip
 REPLICAS = Setting(
     "swarm.replicas", Integer(0, core.MAX_REPLICAS), core.DEFAULT_REPLICAS,
@@ -202,22 +195,21 @@ REPLICAS = Setting(
 )  # fmt: skip
 REPLICAS_BEFORE_ACK = Setting(
     "swarm.replicas-before-ack", Integer(0, core.MAX_REPLICAS), 0,
-    "Number of other servers that must store a new lease before its ACK, which waits 0.6 s at most. Leases longer "
-    "than failover.lead-time (MCLT) wait for one server even if this is 0",
+    "Number of other servers for which the ACK of a new lease waits briefly. Leases longer than the lead time "
+    "always wait for one server",
     reloadable=True,
 )  # fmt: skip
 
 SHARE_CLIENTS = Setting(
     "swarm.share-clients", BOOLEAN, True,
-    "Let peers list this node's leases. Without peer authentication (swarm.key-file), any host on the "
-    "network between servers can list them",
+    "Let peers list this node's leases. Without a key, any host on the server link can list them",
     reloadable=True,
 )  # fmt: skip
 
 SHARED_CONFIG = Setting(
     "swarm.shared-config", BOOLEAN, True,
-    "Use the DHCP configuration that is replicated among all nodes. Without peer authentication (swarm.key-file) only "
-    "reservations are shared, and any host on the network between servers can change them",
+    "Use the shared configuration. Without a key only reservations are shared, and any host on the server link can "
+    "change them",
     reloadable=True,
 )  # fmt: skip
 WAIT_FOR_POLICY = Setting(
@@ -228,7 +220,7 @@ WAIT_FOR_POLICY = Setting(
 )  # fmt: skip
 SHARED_RESERVATIONS = Setting(
     "swarm.shared-reservations", BOOLEAN, True,
-    "Earlier name of `shared-config`. If either is false, this node ignores the configuration shared among nodes",
+    "Alias of `shared-config`; false in either takes precedence",
     reloadable=True,
 )  # fmt: skip
 
@@ -236,21 +228,20 @@ SHARED_RESERVATIONS = Setting(
 
 REGISTRY_ENDPOINTS: Setting[tuple[str, ...]] = Setting(
     "registry.endpoints", ListOf(Text("a URL", "URL", check_endpoint), MAX_ENDPOINTS), (),
-    "etcd endpoints through which servers without a common multicast link claim address blocks. Requires "
-    "`swarm.key-file`",
+    "etcd endpoints through which address blocks are claimed. Requires `swarm.key-file`",
     "none: blocks are claimed over the server interface",
     example=["https://10.1.0.1:2379", "https://10.2.0.1:2379", "https://10.3.0.1:2379"], flags=("--registry",),
     flag_help="etcd endpoint for claiming blocks, instead of -i; repeatable",
 )  # fmt: skip
 REGISTRY_ADDRESS: Setting[str | None] = Setting(
     "registry.address", Text("an IPv4 or IPv6 address", "ADDRESS", check_address), None,
-    "IP address that this server publishes in etcd for its peers to reach it",
+    "Address at which peers reach this server",
     "the source address from which etcd was first reached",
     example="10.1.0.1",
 )  # fmt: skip
 REGISTRY_SWARM: Setting[str] = Setting(
     "registry.swarm", Text("a name", "NAME"), "default",
-    "Name of this swarm (group of servers), if several swarms use one etcd cluster",
+    "Name of this swarm, if several share an etcd cluster",
 )  # fmt: skip
 REGISTRY_CA: Setting[str | None] = Setting(
     "registry.ca-file", PATH, None, "CA bundle for verifying etcd", "the system trust store",
@@ -277,15 +268,13 @@ REGISTRY_PASSWORD_FILE: Setting[str | None] = Setting(
 
 HOOK: Setting[str | None] = Setting(
     "hook.command", Text("a command line; no shell is involved", "COMMAND"), None,
-    "Command to run when a lease is granted or released, on DHCPINFORM, and when startup discovery of peers ends. "
-    "Arguments: event name, and any IP and MAC address",
+    "Command to run when a lease is granted or released, on DHCPINFORM, and when the learning phase ends",
     "none", example="/etc/ddhcp/hook", flags=("-H", "--hook"), reloadable=True,
     flag_help="run COMMAND lease|release|inform IP MAC, or endlearning",
 )  # fmt: skip
 HOOK_EVENTS = Setting(
     "hook.events", ListOf(Choice(*EVENT_NAMES, metavar="EVENT"), len(EVENT_NAMES)), (),
-    "Additional events that run the hook command: an address block is claimed, released or lost to a peer; a peer "
-    "appears or falls silent; a DHCPv6 lease is granted, ends or is declined",
+    "Further events that run the hook command: about address blocks, peers and DHCPv6 leases",
     "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
     flag_help=f"additional event that runs the hook; repeatable: {', '.join(EVENT_NAMES)}",
 )  # fmt: skip

@@ -19,7 +19,7 @@ INTERFACE = "interface name"
 NETWORK = "client subnet"
 POOL = "prefix of the address pool"
 PROBATION = "how long the address is withheld"
-BLOCK = "index of the address block"
+BLOCK = "block index"
 LEASES = "number of leases"
 PEER = "peer's IP address"
 NODE_ID = "peer's node ID"
@@ -27,12 +27,16 @@ NAME = "peer's name, if known"
 WHERE = "location in the source code"
 ERROR = "error message"
 ADVICE = "suggested remedy"
+_DUID, _IAID, _SOURCE = "client's DUID", "IAID of the binding", "sender's address"
 _RELAYED = {"link": LINK, "relay": "relay agent (giaddr), if any", "relay_info": "option 82, in hexadecimal"}
 _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 _CLIENT6 = {
-    "address": "client's IPv6 address or delegated prefix", "duid": "client's DUID", "iaid": "IAID of the binding",
+    "address": "client's IPv6 address or delegated prefix", "duid": _DUID, "iaid": _IAID,
     "mac": "client's MAC address, if known",
 }  # fmt: skip
+_PEER = {"address": PEER, "node_id": NODE_ID, "name": NAME}
+# Fields that many events have together. The manual lists them once, under these names.
+FIELD_SETS: Mapping[str, Mapping[str, str]] = {"client": _CLIENT, "client6": _CLIENT6, "peer": _PEER}
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,12 +64,12 @@ EVENTS: tuple[LogEvent, ...] = (
         seconds="valid lifetime",
     ),
     _event(
-        "dhcp6-lease-refused", _I, "A DHCPv6 client may not have what it asked for, and gets another if possible.",
+        "dhcp6-lease-refused", _I, "A DHCPv6 client was refused an address or prefix, and gets another if possible.",
         **_CLIENT6, link=LINK, reason="such as `in-use` or `outside-ranges`",
     ),
     _event("dhcp6-lease-released", _I, "A DHCPv6 lease was released, or replaced by another.", **_CLIENT6),
     _event(
-        "dhcp6-address-registered", _I, "A host has registered an address that it made itself.", **_CLIENT6, link=LINK,
+        "dhcp6-address-registered", _I, "A host has registered a self-assigned address.", **_CLIENT6, link=LINK,
         seconds="valid lifetime",
     ),
     _event("dhcp6-registration-ended", _I, "A registered address expired, or was given up.", **_CLIENT6),
@@ -81,12 +85,12 @@ EVENTS: tuple[LogEvent, ...] = (
     _event("dhcp6-client-waiting", _I, "No address or prefix is free for a DHCPv6 client.", **_CLIENT6, link=LINK),
     _event(
         "dhcp6-address-declined", _W, "A DHCPv6 client found its address in use.",
-        "Find the device with that address, and reserve it or take it out of the range.", **_CLIENT6, seconds=PROBATION,
+        "Look for a host with that static address.", **_CLIENT6, seconds=PROBATION,
     ),
     _event(
         "dhcp6-duid-shared", _W, "Two hosts send the same DUID and IAID, and so get the same address.",
-        "If they are clones, regenerate their machine-id or DUID.", duid="the DUID", iaid="IAID of the binding",
-        mac=MAC, other="the other host's MAC address",
+        "If they are clones, regenerate their machine-id or DUID.", duid=_DUID, iaid=_IAID,
+        mac=MAC, other="the first host's MAC address",
     ),
     _event(
         "dhcp6-foreign-server", _W, "A client has chosen a DHCPv6 server that is no node of this swarm.",
@@ -99,8 +103,8 @@ EVENTS: tuple[LogEvent, ...] = (
         reason="such as `in-use`",
     ),
     _event(
-        "dhcp6-datagram-dropped", _D, "A datagram on port 547 was no valid request.", reason="what was wrong",
-        source="sender's address", link=LINK, bytes="size",
+        "dhcp6-datagram-dropped", _D, "A datagram on port 547 was no valid request.", reason="cause",
+        source=_SOURCE, link=LINK, bytes="size",
     ),
     # --- clients
     _event(
@@ -111,12 +115,12 @@ EVENTS: tuple[LogEvent, ...] = (
         reason="such as `in-use` or `reserved-for-another`",
     ),
     _event(
-        "client-moved", _I, "A client with a lease from this node roamed to another node's network, or returned.",
-        address=ADDRESS, mac=MAC, to="the new node's address, or `here` for this node", name=NAME,
+        "client-moved", _I, "A client roamed to another node, or returned.",
+        address=ADDRESS, mac=MAC, to="node's address, or `here`", name=NAME,
     ),
     _event(
-        "foreign-dhcp-server", _W, "A DHCP server that is not a peer of this node answered clients.",
-        "Disable it, or both servers may assign the same address.",
+        "foreign-dhcp-server", _W, "A DHCP server that is no peer answered clients.",
+        "Disable that server.",
         address="the server's IP address", link=LINK,
     ),
     _event("lease-released", _I, "A client released its lease (DHCPRELEASE).", address=ADDRESS, mac=MAC),
@@ -130,9 +134,9 @@ EVENTS: tuple[LogEvent, ...] = (
         **_RELAYED, mac=MAC, network=NETWORK,
     ),
     _event(
-        "datagram-dropped", _D, "A packet on the DHCP port is not a valid client message.",
-        reason="such as `too-short` or `bad-cookie`, as in the counters dhcp.drop.*", source="source IP address",
-        link=LINK, mac="the bytes at the position of chaddr", bytes="packet size",
+        "datagram-dropped", _D, "A datagram on port 67 was no valid request.",
+        reason="such as `too-short`", source=_SOURCE,
+        link=LINK, mac="the bytes at the position of chaddr", bytes="size",
     ),
     _event(
         "address-declined", _W, "A client found its address in use (DHCPDECLINE).",
@@ -140,7 +144,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "address-in-use", _W,
-        "Conflict detection found a host that uses an address without a lease. Logged once per host.",
+        "A probe found a host that uses an address without a lease. Logged once per host.",
         "Look for a host with that static address.",
         address=ADDRESS, mac="the client that the address was meant for, or zeros",
         by="the MAC address that answered the probe",
@@ -167,126 +171,119 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "lease-time-limited", _W,
-        "This node grants shorter leases than configured, because it shares the address pool with peers that cannot "
-        "handle longer ones (the C daemon ddhcpd, or an older ddhcp).",
-        configured="the configured lease time, in seconds", seconds="the effective maximum lease time",
+        "Leases are shorter than configured, because classic or older nodes share the pool.",
+        configured="lease time", seconds="the limit",
     ),
     _event(
         "clients-lack-options", _W,
-        "Clients get no router or DNS server: none is configured, and none can be derived from this host.",
+        "Clients get no router or no DNS server.",
         "Set them in [options]; an empty value silences this warning.",
         link=LINK, network=NETWORK, options="routers, dns-servers or both",
     ),
     _event(
         "addresses-contested", _W,
-        "Merging leases with a peer revealed two clients with one address. One gets a NAK at its next renewal.",
+        "Two clients hold one address. One client gets a NAK at its next renewal.",
         block=BLOCK, addresses="number of addresses",
     ),
     _event(
-        "other-swarm", _W, "Nodes with an incompatible address block size or prefix were seen, and are ignored.",
-        "To join them, use the same block-bits (-b) and, with the C daemon ddhcpd or an older ddhcp, the same network "
-        "(-N; ddhcpd's default: 10.0.0.0/24).",
+        "other-swarm", _W, "Nodes with an incompatible block size or prefix are ignored.",
+        "To join them, use the same `-b`, and beside classic or older nodes the same `-N`.",
         theirs="their pool and block size", ours="this node's pool and block size",
     ),
     # --- blocks
     _event(
         "learning", _I,
-        "The learning phase began: the node finds out which address blocks its peers own before it claims any.",
+        "The learning phase began.",
         seconds="maximum duration",
     ),
     _event(
-        "learning-ended", _I, "The node has learned which address blocks its peers own, and may now claim its own.",
-        known_blocks="number of blocks known to belong to peers"
+        "learning-ended", _I, "The learning phase ended, so the node may claim blocks.",
+        known_blocks="number of peers' blocks"
     ),
     _event(
-        "blocks-claimed", _I, "This node claimed address blocks from the shared pool, to lease from them.",
+        "blocks-claimed", _I, "This node claimed blocks.",
         blocks="block indices",
     ),
     _event(
-        "dhcp6-blocks-changed", (_I, _W), "An event about address blocks, for those of IPv6 addresses or prefixes.",
+        "dhcp6-blocks-changed", (_I, _W), "A block event concerns IPv6 addresses or prefixes.",
         change="that event's name, such as `blocks-claimed`; its other fields follow", count="number of blocks",
     ),
     _event(
-        "blocks-given-up", _I, "This node returned unused address blocks to the shared pool.", blocks="block indices",
+        "blocks-given-up", _I, "This node returned unused blocks to the pool.", blocks="block indices",
     ),
     _event(
-        "block-lost", (_I, _W), "This node lost an address block to a peer that also claimed it.",
+        "block-lost", (_I, _W), "A peer won a disputed block.",
         "Expected after a partition heals. If it recurs, look for a one-way link or two swarms with the same pool.",
         block=BLOCK,
     ),
     _event(
         "registry-away", _W,
-        "etcd is unavailable. The node can use its address blocks until its claims on them expire in etcd.",
+        "etcd is unavailable. The node serves until its claims expire.",
         "Check that etcd is reachable and has a quorum.", because="cause", seconds="remaining claim lifetime",
     ),
     _event(
         "registry-degraded", _W,
-        "etcd keeps this node's claims on address blocks alive, but a write failed or an endpoint is unusable.",
+        "A write to etcd failed, or an endpoint is unusable. The claims stay valid.",
         "Check `etcdctl alarm list` and `etcdctl member list`.", because="cause",
     ),
     _event(
         "dhcp-port-shared", _W, "Another DHCP server or a PXE proxy has UDP port 67 open too.",
-        "Make sure that it leases no addresses on this client interface (dnsmasq: `no-dhcp-interface`, or `proxy`).",
+        "Make sure that the other server leases nothing on this interface.",
         interface=INTERFACE,
     ),
     _event("registry-back", _W, "etcd is available again.", seconds="duration of the outage"),
     _event(
-        "leases-moved", (_I, _W), "An address block with active leases was lost to a peer that also claimed it.",
+        "leases-moved", (_I, _W), "A peer won a disputed block that has active leases.",
         block=BLOCK, leases=LEASES,
     ),
     _event(
         "promise-lapsed", _W,
-        "This node's ownership of an address block expired because it could not be announced to the peers in time. "
-        "The block is suspended until the node has claimed it again.",
-        "Check the interface for traffic between servers.", block=BLOCK,
+        "A claim expired unannounced, so its block is not served until claimed again.",
+        "Check the server interface.", block=BLOCK,
     ),
     _event(
         "clock-stood-still", _W,
-        "The host was suspended or its clock was stepped, so the node assumes that its ownership of address blocks "
-        "expires that much earlier.",
+        "The host was suspended or its clock was stepped, so its claims expire earlier.",
         seconds="size of the time jump",
     ),
     _event(
         "block-orphaned", _I,
-        "A peer stopped announcing one of its address blocks. The block is not reused while its leases may be valid.",
+        "A peer stopped announcing a block, whose leases may still run.",
         block=BLOCK, seconds="how long the block is not reused",
     ),
     _event(
-        "block-adopted", _W, "This node took over an unreachable peer's address block so that its clients can renew.",
-        block=BLOCK, leases=LEASES, held_seconds="how long no new address is leased from it",
+        "block-adopted", _W, "This node took over an unreachable peer's block so that its clients can renew.",
+        block=BLOCK, leases=LEASES, held_seconds="how long the block has no new leases",
     ),
     _event(
         "block-taken-over", _I,
-        "This node became the owner of an address block whose leases it replicates, because the previous owner "
-        "stopped, or ranks below this node among the servers that store the block.",
-        block=BLOCK, leases=LEASES, promised_seconds="how long the ownership lasts unless announced again",
+        "This node now owns a block that it replicates, because the owner stopped or is junior.",
+        block=BLOCK, leases=LEASES, promised_seconds="duration of the claim",
     ),
     _event(
         "block-handed-over", _I,
-        "This node is stopping, and a peer has stored all leases of one of its address blocks.", block=BLOCK,
+        "This node is stopping, and a peer has stored all leases of a block.", block=BLOCK,
         leases=LEASES,
     ),
     _event(
-        "pool-full", _W, "Clients are waiting for an address, and no address block of the pool is free.",
+        "pool-full", _W, "Clients wait for an address, and no block is free.",
         "Use a larger pool, shorter leases or smaller blocks.", pool=POOL, waiting="number of clients", advice=ADVICE,
     ),
     _event(
         "peer-unreachable", _W, "A failover partner or replica no longer acknowledges messages.",
-        "Check the node and the network between servers. If it is off for good, run ddhcpctl peer-down.",
-        address=PEER, node_id=NODE_ID, name=NAME,
+        "Check the server link. If the peer stays off, declare it down.",
+        **_PEER,
     ),
     _event(
-        "peer-reachable", _I, "An unreachable peer acknowledges replication messages again.", address=PEER,
-        node_id=NODE_ID,
-        name=NAME,
+        "peer-reachable", _I, "An unreachable peer answers again.", **_PEER,
     ),
     _event(
         "peer-stopped", _I, "A partner has stopped cleanly and handed over its free addresses.",
-        address=PEER, node_id=NODE_ID, name=NAME,
+        **_PEER,
     ),
     _event(
-        "peer-retired", _W, "A node was retired for good; it leaves all lists after `failover.lead-time` (MCLT).",
-        address=PEER, node_id=NODE_ID, name=NAME,
+        "peer-retired", _W, "A node was retired, and leaves all lists after the lead time.",
+        **_PEER,
     ),
     _event(
         "serving-unconfirmed", _W, "This node is back from a long absence, and allocates without its partners.",
@@ -299,8 +296,8 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "peer-declared-down", _W,
-        "A peer counts as down; its free addresses are taken over after `failover.lead-time` (MCLT).", address=PEER,
-        node_id=NODE_ID, name=NAME, by="who declared it down: operator, timer or registry (etcd)",
+        "A peer counts as down; its free addresses are taken over after the lead time.",
+        **_PEER, by="operator, timer or registry",
     ),
     _event(
         "addresses-taken-over", _I, "This node now allocates the free addresses of a peer that is down.",
@@ -308,29 +305,27 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "store-outdated", _W, "The lease store was lost or rolled back. The node recovers its leases from its peers.",
-        "It allocates its former free addresses again after `failover.lead-time` (MCLT).",
+        "Its free addresses return after the lead time.",
     ),
     _event(
         "peer-up", _I, "A peer was discovered, or returned after a timeout.",
-        address=PEER, node_id=NODE_ID, name=NAME,
+        **_PEER,
     ),
     _event(
         "peer-down", _I,
-        "A peer sent nothing for three times `claiming.block-timeout` (by default 3 minutes in all), or longer if "
-        "it normally sends less often. Its claims on address blocks stay valid until they expire.",
-        "Check the peer and the network between servers. Unlike `peer-declared-down`, this starts no takeover.",
-        address=PEER, node_id=NODE_ID, name=NAME,
+        "A peer sent nothing for at least three times `claiming.block-timeout`. Its claims stay valid.",
+        "Unlike `peer-declared-down`, this starts no takeover.",
+        **_PEER,
     ),
     _event(
         "peer-incompatible", _W,
-        "A peer requires a newer protocol version, and is treated like the C daemon ddhcpd, without lease replication.",
+        "A peer requires a newer protocol version, so no leases are replicated.",
         "Upgrade this node.", software="the peer's version",
     ),
     _event(
         "peer-plan-differs", _W,
         "A peer's reservations or subnets conflict with this node's.",
-        "Use the same ones on all nodes, for example with ddhcpctl config apply.", address=PEER, node_id=NODE_ID,
-        name=NAME,
+        "Use the shared configuration.", **_PEER,
     ),
     _event(
         "peer-options-differ", _W, "A peer on the same client network sends different DHCP options or lease times.",
@@ -338,20 +333,20 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     # --- links
     _event(
-        "routed-port-closed", _I, "The port for routed peers cannot be opened. Only servers on other links need it.",
+        "routed-port-closed", _I, "The port for routed peers cannot be opened. Only routed peers need that port.",
         because="cause",
     ),
-    _event("server-link-up", _I, "The interface for traffic between servers is up.", interface=INTERFACE),
+    _event("server-link-up", _I, "The server interface is up.", interface=INTERFACE),
     _event(
-        "server-link-down", _W, "The interface for traffic between servers is down or unusable.", interface=INTERFACE,
+        "server-link-down", _W, "The server interface is down or unusable.", interface=INTERFACE,
         because="cause",
     ),
     _event(
         "server-interface-missing", _W,
-        "The interface for traffic between servers does not exist yet. The daemon waits for it.", interface=INTERFACE,
+        "The daemon waits for the server interface to appear.", interface=INTERFACE,
         advice=ADVICE,
     ),
-    _event("client-link-up", _I, "A client interface is up and being served.", interface=INTERFACE),
+    _event("client-link-up", _I, "A client interface is served.", interface=INTERFACE),
     _event("client-link-down", _W, "A client interface is down or unusable.", interface=INTERFACE, because="cause"),
     _event(
         "dhcp6-prefixes-changed", _I, "A subnet `::/64` follows other prefixes from now on.", link=LINK,
@@ -363,7 +358,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "dhcp6-port-shared", _W, "Another DHCPv6 server or relay agent has UDP port 547 open on all interfaces.",
-        "Make sure that it does not serve this client interface.", interface=INTERFACE,
+        "Make sure that the other program does not serve this interface.", interface=INTERFACE,
     ),
     _event(
         "router-advertisement-missing", _W,
@@ -371,12 +366,13 @@ EVENTS: tuple[LogEvent, ...] = (
         interface=INTERFACE, because="cause", advice=ADVICE,
     ),
     _event(
-        "route-failed", _W, "The route to a delegated prefix could not be added or removed. It is retried.", error=ERROR
+        "route-failed", _W, "The route to a delegated prefix could not be added or removed, and is retried.",
+        error=ERROR,
     ),
     _event("router-advertisement-heard", _I, "A router now advertises DHCPv6 on the link.", interface=INTERFACE),
     _event(
         "config-warning", _W, "A setting is valid but probably not intended, such as a router outside its subnet.",
-        "Correct it, unless it is intended.", warning="file, line and reason",
+        warning="file, line and reason",
     ),
     _event(
         "pool-elsewhere", _W,
@@ -394,7 +390,7 @@ EVENTS: tuple[LogEvent, ...] = (
     _event("send-failed", _W, "A datagram could not be sent.", error=ERROR),
     # --- the store
     _event(
-        "resumed", _I, "Address blocks and leases were restored from the lease store at startup.",
+        "resumed", _I, "Blocks and leases were restored at startup.",
         blocks="number of blocks",
         leases=LEASES,
     ),
@@ -406,7 +402,7 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "store-process-ended", _E,
         "The process that writes the lease store died, so the daemon exits with status 1.",
-        "Check for an out-of-memory kill. Let a service manager restart the daemon.", because="cause",
+        "Check for an out-of-memory kill.", because="cause",
     ),
     _event("store-recovered", _W, "The lease store is writable again.", seconds="duration of the outage"),
     _event(
@@ -428,13 +424,13 @@ EVENTS: tuple[LogEvent, ...] = (
     # --- running
     _event("started", _I, "The daemon started.", version="ddhcp version", pool=POOL, block_size="addresses per block"),
     _event(
-        "stopping", _I, "The daemon is sending pending lease updates to its peers and shutting down.",
-        signal="cause of the shutdown",
+        "stopping", _I, "The daemon updates its peers and shuts down.",
+        signal="cause",
     ),
     _event("stopped", _I, "The daemon stopped."),
     _event(
-        "config-changed", _I, "A change of the configuration shared by all nodes took effect.",
-        version="version of the latest change", by="node on which it was made", entries="number of shared entries",
+        "config-changed", _I, "A change of the shared configuration took effect.",
+        version="of the change", by="node that made the change", entries="number of shared entries",
     ),
     _event(
         "config-conflict", _W, "Two nodes edited an entry of the shared configuration concurrently.",
@@ -442,8 +438,8 @@ EVENTS: tuple[LogEvent, ...] = (
         winner="node whose edit is in force", loser="node whose edit was replaced",
     ),
     _event(
-        "config-corrupt", _E, "The stored shared configuration is unreadable. The node fetches it from its peers.",
-        "Without peers, apply a backup with ddhcpctl config apply.", set_aside="new name of the file",
+        "config-corrupt", _E, "The stored shared configuration is unreadable, and is fetched from peers.",
+        "Without peers, restore a backup.", set_aside="new name of the file",
     ),
     _event(
         "reloaded", _I, "The configuration was reloaded.",
@@ -472,24 +468,24 @@ EVENTS: tuple[LogEvent, ...] = (
         waiting="number of calls that were never run", running="number of hooks still running",
     ),
     _event(
-        "names-failed", _E, "The hosts file of client names (`names.file`) cannot be written. Writing is retried.",
+        "names-failed", _E, "`names.file` cannot be written. Writing is retried.",
         "Create its directory, and give the daemon's user write access.", path="path of the file", error=ERROR,
     ),
     _event(
-        "name-refused", _W, "A client asked for a host name whose holder is still present, and has no name meanwhile.",
-        "Rename one of them, or give each a reservation with a `hostname`. One machine on two links needs nothing.",
+        "name-refused", _W, "A client asked for a host name whose holder is still present.",
+        "Rename one client, unless both are one machine.",
         name="the host name", address=ADDRESS, mac=MAC, holder="the address that has the name",
     ),
     _event(
-        "ddns-failed", _W, "A dynamic DNS update failed. It is retried until it succeeds.",
-        "Follow the advice in the error field.", error=ERROR, backlog="number of names that wait for an update",
+        "ddns-failed", _W, "A dynamic DNS update failed, and is retried.",
+        error=ERROR, backlog="number of names that wait for an update",
     ),
     _event(
         "ddns-recovered", _I, "Dynamic DNS updates succeed again.", backlog="number of names that wait for an update",
     ),
     _event(
-        "ddns-conflict", _W, "A DNS name belongs to a static record or to another client, and was left unchanged.",
-        "Rename the client, or delete the record if it is obsolete.", name="DNS name", address=ADDRESS, mac=MAC,
+        "ddns-conflict", _W, "A DNS name belongs to a static record or to another client.",
+        "Rename the client, or delete an obsolete record.", name="DNS name", address=ADDRESS, mac=MAC,
     ),
     _event(
         "http-serving", _I, "The HTTP server is listening.",
@@ -502,15 +498,15 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "http-file-ignored", _W,
-        "A token or certificate file changed but is unusable; its earlier content stays in force.", error=ERROR,
+        "An edited token or certificate file is unusable.", error=ERROR,
     ),
     _event(
         "interface-held-back", _W, "A foreign DHCP server answers on an interface that `auto-interfaces` found.",
         interface=INTERFACE, servers="the addresses of the servers",
     ),
-    _event("http-error", _E, "An error occurred in the HTTP server.", error=ERROR, where=WHERE),
+    _event("http-error", _E, "The HTTP server had an error.", error=ERROR, where=WHERE),
     _event(
-        "internal-error", _E, "An event handler raised an exception. The event is dropped, and the state is checked.",
+        "internal-error", _E, "An event handler raised an exception.",
         "Please report this bug with the traceback.", where=WHERE, error=ERROR,
     ),
     _event(
@@ -519,7 +515,7 @@ EVENTS: tuple[LogEvent, ...] = (
         seconds="for how long",
     ),
     _event(
-        "invariant-violated", _E, "An internal error left the state inconsistent. It is rebuilt from the lease store.",
+        "invariant-violated", _E, "An internal error left the state inconsistent.",
         "Please report this bug with the log.", error=ERROR,
     ),
     _event("state-rebuilt", _W, "The node has started again from its lease store.", leases=LEASES),
