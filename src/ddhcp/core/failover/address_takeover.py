@@ -30,7 +30,7 @@ class AddressTakeover(Component):
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
         """Make this node an active member of a replica set once it has all records. Returns when to recheck."""
-        if replicas.has_active(SELF) or replicas.uncompared:
+        if replicas.has_active(SELF) or (replicas.uncompared and not self._knows_as_much_as_partner(replicas)):
             return math.inf
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
         lost_at = replicas.members[SELF].lost_at
@@ -47,6 +47,16 @@ class AddressTakeover(Component):
             return complete_at
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
         return math.inf
+
+    def _knows_as_much_as_partner(self, replicas: ReplicaSet) -> bool:
+        """Return whether this new member has an active partner's records, and only unreachable members remain.
+
+        A server is replaced; the survivor dies before the old one is declared down; the new one would have no address.
+        """
+        if replicas.members[SELF].lost_at is not None or replicas.syncing_since is not None:
+            return False
+        has_source = any(x.partner_address and replicas.has_active(x.address) for x in replicas.current_peers())
+        return has_source and all(x.is_unreachable for x in replicas.peers if x.address in replicas.uncompared)
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
