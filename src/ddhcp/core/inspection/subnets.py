@@ -74,6 +74,15 @@ class SubnetInspection(Component):
         plan = self._leases.plan
         return sum(map(self._leases.free_in_scope, plan.scope_numbers[: plan.ipv4_scopes]))
 
+    def free_for(self, wanted_in: Address) -> dict[Network, int]:
+        """Like :meth:`free_here`, by network: for the scope of ``wanted_in``, or else for each served subnet."""
+        leases, plan = self._leases, self._leases.plan
+        scope = plan.scope_at(wanted_in) if wanted_in else None
+        if scope is not None:
+            return {plan.network_of(scope): leases.free_in_scope(scope)}
+        served = [x for x in sorted(self._policies.subnets.served()) if any(map(plan.size_of, plan.scopes_of(x)))]
+        return {plan.network_of(x): sum(map(leases.free_in_scope, plan.scopes_of(x))) for x in served}
+
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""
         plan, served = self._leases.plan, self._policies.subnets.served()

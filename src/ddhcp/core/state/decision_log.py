@@ -24,6 +24,7 @@ class Decision:
         (for a conflict) or "ended".
     ``reason``: a stable name, or "". ``address``: the address concerned, or 0.
     ``times``: the number of consecutive occurrences, the last of them at ``at``.
+    ``wanted_in``: for a client that found no free address, an address that identifies its scope; else 0.
     """
 
     at: float
@@ -32,6 +33,7 @@ class Decision:
     reason: str
     address: Address
     times: int = 1
+    wanted_in: Address = NO_ADDRESS
 
     def __init__(self, at: float, message: str, outcome: str, reason: str, address: Address, times: int = 1) -> None:
         self.at = at
@@ -40,6 +42,7 @@ class Decision:
         self.reason = reason
         self.address = address
         self.times = times
+        self.wanted_in = NO_ADDRESS
 
 
 class Decisions:
@@ -84,6 +87,10 @@ class Decisions:
         kept.append(decision)
         if len(kept) > KEPT_PER_CLIENT:
             del kept[0]
+
+    def note_scope(self, chaddr: bytes, wanted_in: Address) -> None:
+        """Add to the outcome that was just noted where the client has found no free address."""
+        self._latest[chaddr][-1].wanted_in = wanted_in
 
     def note_name(self, chaddr: bytes, name: bytes) -> None:
         """Remember the host name of a client whose outcome was just noted, as no lease will hold it."""

@@ -9,13 +9,15 @@ from ...console.durations import duration
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.inspection.tables import Inspection
+from ...core.policy import Network
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
-from ...primitives.identifiers import Address, BlockIndex
+from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
+from .health import listed
 from .rows import address_text, block_row, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], dict[str, object]]
@@ -133,7 +135,8 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     else:
         if_nowhere.append(f"This node has no lease of {mac_text(chaddr)} in its own blocks.")
         if not is_denied:
-            if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_here())
+            wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
+            if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
         if decision is None:
             if_nowhere.append(
                 "No recent message from this client: it is on another network, or its packets do not arrive here."
@@ -267,7 +270,7 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
             return f"{address} is {other} ({who})."
 
 
-def _why_no_new_lease(totals: Totals, free: int) -> list[str]:
+def _why_no_new_lease(totals: Totals, free: Mapping[Network, int]) -> list[str]:
     reasons = []
     if not totals.link_up:
         reasons.append("The server link is down, so no block can be claimed.")
@@ -275,8 +278,11 @@ def _why_no_new_lease(totals: Totals, free: int) -> list[str]:
         reasons.append("The node is still learning existing claims; it claims its first block after that.")
     if totals.is_stopping:
         reasons.append("The node is stopping and offers nothing new.")
-    if free:
-        reasons.append(f"It would be offered one of {free} free addresses as soon as it asks.")
-    else:
-        reasons.append("This node has no free address right now; new clients are queued until it has one.")
+    if offers := [f"{count} free addresses in {network}" for network, count in free.items() if count]:
+        by_subnet = ", depending on its subnet" if len(free) > 1 else ""
+        reasons.append(f"It would be offered one of {listed(offers)} as soon as it asks{by_subnet}.")
+    if lacking := [str(network) for network, count in free.items() if not count]:
+        reasons.append(
+            f"This node has no free address in {listed(lacking)} right now; new clients are queued until it has one."
+        )
     return reasons

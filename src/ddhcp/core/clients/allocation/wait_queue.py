@@ -81,6 +81,7 @@ class WaitQueue(Component):
             exchange.request.on_waiting()
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
+        self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
         self._decisions.note_name(exchange.chaddr, exchange.request.name)
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
