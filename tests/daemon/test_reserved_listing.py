@@ -26,4 +26,5 @@ def test_it_is_listed_at_once_and_once(tmp_path, monkeypatch, at):
             own = [row["address"] for server in lan.servers for row in server.ask("leases")["leases"]]
             assert own == ["10.0.0.40"]
             assert [len(server.ask("leases", everywhere=True)["leases"]) for server in lan.servers] == [1, 1]
+            assert sum(server.ask("status")["leases"]["leased"] for server in lan.servers) == 1
             lan.pass_time(1)

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Profile, Subnet, Subnet6
+from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.cluster import reports
@@ -24,9 +25,11 @@ from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c6
+from ddhcp.sim.disk import Disk
 from support.dhcp6 import SUBNET, address, prefix
 from support.managed_lan6 import ManagedLan6
-from support.segment import say
+from support.segment import chaddr_of, say
+from support.virtual_lan import LEASE_S
 
 LAN, LAN6, FAR, FAR6 = "10.0.0.128/25", "2001:db8:1::/64", "10.20.0.0/24", "2001:db8:2::/64"
 RELAY, OTHER_RELAY = 0x0A140001, 0x0A140002
@@ -282,6 +285,47 @@ def test_the_check_names_a_router_outside_its_subnet(lan, router, is_found):
     assert ("router-outside-subnet" in [each["name"] for each in lan.servers[0].ask("check")["findings"]]) == is_found
 
 
+def test_a_server_counts_only_with_free_addresses_of_its_own(lan):
+    """A server that has lost its store gets none until the leases that it may have granted have ended."""
+    lan.arrive(70)
+    lan.kill(1)
+    lan.restart(1, Disk())
+    lan.servers[1].api = Api(lan.nodes[1], lan.servers[1], lan.servers[1].log.recent, lan.time)
+    for _ in range(3):
+        discover(lan, BOTH)
+        compare(lan)
+    assert not lan.servers[1].ask("status")["leases"]["free"]
+    for at in BOTH:
+        assert states(lan, LAN, at) == ("single", {"attic": "proven", "cellar": "unready"})
+        assert "cellar has no free address" in warnings(lan, "subnet-not-redundant", at)[0]
+    lan.run_for(2 * LEASE_S)
+    discover(lan, BOTH)
+    compare(lan)
+    assert judged(lan, LAN)["state"] == "redundant"
+
+
+def test_a_full_subnet_is_still_redundant(lan):
+    lan.arrive(200)
+    for _ in range(3):
+        compare(lan)
+    assert judged(lan, LAN)["state"] == "redundant"
+
+
+def test_explain_counts_the_free_addresses_of_the_clients_own_subnet(lan):
+    lan.edit(subnets=(replace(BEHIND_RELAYS, ranges=(AddressRange(RELAY + 3, RELAY + 3),)),))
+    lan.pass_time(20)
+    lan.stop(1)
+    lan.client_sends(0, say(c.DISCOVER, 1, giaddr=RELAY))
+    lan.pass_time(5)
+    lan.client_sends(0, say(c.REQUEST, 1, giaddr=RELAY, o50=RELAY + 3, o54=lan.client_link(0).address))
+    discover(lan, [0], giaddr=RELAY)
+    waiting, unknown = (lan.servers[0].ctl("explain", chaddr_of(x)[:6].hex(":")) for x in (100, 7))
+    assert f"no free address in {FAR}" in " ".join(waiting.split())
+    assert "would be offered" not in waiting
+    assert f"no free address in {FAR}" in " ".join(unknown.split())
+    assert f"free addresses in {LAN}" in " ".join(unknown.split())
+
+
 def test_partners_that_cannot_replicate_are_not_redundant(lan):
     lan.arrive(1)
     lan.partition(splits_lan=False)
@@ -348,6 +392,6 @@ def test_a_malformed_report_is_dropped(data):
 
 
 def test_a_report_may_gain_fields():
-    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], "new"]], "new"]
+    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, "new"]], [], "new"]
     found = reports.unpack(reports.Report, zlib.compress(json.dumps(later).encode()))
     assert found.subnets[0].paths == [reports.Path("", 2, 3)]

@@ -115,10 +115,12 @@ def test_check_finds_what_would_break_failover(site):
     assert not findings
     assert (states[LAN], states["192.168.30.0/24"]) == ("redundant", "unproven")
 
+    add_subnet(first, f'network = "{LAN}"\nrouters = ["{ROUTER}", "{SECOND}", "192.168.1.77"]')
     first.run(f"ddhcpctl config set dns-servers={FIRST}")
     second.run(f"ip address change {SECOND}/24 dev eth0; ip address change 2001:db8:1::3/64 dev eth0 preferred_lft 0")
     first.run("ip address delete 2001:db8:1::2/64 dev eth0")
     findings, _ = check(second)
+    assert f"address of a router: 192.168.1.77 for {LAN}." in findings["router-silent"]
     assert "are on attic" in findings["dns-not-redundant"]
     assert "does not answer" in findings["dns-failing"]
     assert "2001:db8:1::3 on eth0 is deprecated" in findings["own-address"]

@@ -16,6 +16,7 @@ _FAULTS = {
     "silent": "replies are lost",
     "not-serving": "does not serve it",
     "absent": "absent",
+    "unready": "could not serve alone",
 }
 
 

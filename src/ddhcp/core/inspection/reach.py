@@ -8,15 +8,18 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..clients.subnets.network_options import HOST_MASK, addresses_in
 from ..ipv6.prefix import address_text
 from ..pool import dotted
 from ..state.arrivals import Arrival, Arrivals
+from ..state.blocks import BlockState
 from ..state.component import Component
+from ..state.lease import SELF
 from ..wiring import Components
 
 MAX_SERVERS: Final = 16  # listed for one subnet
+_SAMPLED_BLOCKS: Final = 64  # of a scope, in search of one that this node can claim
 _ADDRESS6_SIZE: Final = 16
 _OPT6_DNS_SERVERS: Final = 23  # RFC 3646; a DHCPv4 server does not load the DHCPv6 codec
 
@@ -28,6 +31,7 @@ class SubnetReach:
     ``key``: an address or slot that identifies it to peers; None if it has nothing to lease. ``number``: its scope, or
     its position among the IPv6 subnets. ``links``: by interface. ``relays``: by the relay agent's address.
     ``takes_any_relay``: it lists none, and counts as served from the first relayed DHCPv6 message on.
+    ``scopes``: its class ranges and pools.
     """
 
     network: str
@@ -37,6 +41,7 @@ class SubnetReach:
     key: Address | None
     is_configured: bool
     is_served: bool
+    scopes: list[ScopeNumber]
     links: dict[str, Arrival] = field(default_factory=dict)
     relays: dict[str, Arrival] = field(default_factory=dict)
     takes_any_relay: bool = False
@@ -46,13 +51,14 @@ class SubnetReach:
 class Told:
     """What this node tells a subnet's clients. ``lacks_…``: there is none, and not by the operator's choice.
 
-    ``stray_routers``: those outside the clients' network.
+    ``routers``: those in the clients' network. ``stray_routers``: the others.
     """
 
     lacks_router: bool
     lacks_dns: bool
     dns_servers: list[str]
     stray_routers: list[str] = field(default_factory=list)
+    routers: list[str] = field(default_factory=list)
 
 
 class ReachInspection(Component):
@@ -97,6 +103,7 @@ class ReachInspection(Component):
             found[scope] = SubnetReach(
                 str(network), subnet.name if subnet is not None else str(network), False, scope,
                 plan.address_in(scope) if is_used else None, 0 < scope <= len(policy.subnets), scope in served,
+                plan.scopes_of(scope),
             )  # fmt: skip
         arrivals = self._decisions.arrivals
         for name, scopes in selector.on_links.items():
@@ -117,7 +124,9 @@ class ReachInspection(Component):
             scopes = [ScopeNumber(plan.ipv4_scopes + pool) for pool in slots.pools_of[number]]
             firsts = [Address(span[0]) for scope in scopes for span in plan.dynamic_spans(scope)]
             key = None if subnet.is_retired else firsts[0] if firsts else reserved.get(number)
-            found.append(SubnetReach(str(subnet.network), subnet.name, True, number, key, True, scopes[0] in served))
+            found.append(
+                SubnetReach(str(subnet.network), subnet.name, True, number, key, True, scopes[0] in served, scopes)
+            )
             is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
             found[-1].takes_any_relay = bool(dhcp6.links.links) and not is_listed
         for name in dhcp6.links.links:
@@ -141,6 +150,27 @@ class ReachInspection(Component):
                     if len(found[network]) < MAX_SERVERS:
                         found[network].append(address)
         return found
+
+    def unready(self, subnets: list[SubnetReach], now: float) -> set[str]:
+        """Return the networks in which this node, left alone, would lack lease records or its share of free addresses.
+
+        Takes time for each stored block.
+        """
+        plan = self._leases.plan
+        joining = {y for x in self._replica_sets.all() if not x.has_active(SELF) for y in plan.scopes_in(x.index)}
+        return {x.network for x in subnets if any(y in joining or self._lacks_share(y, now) for y in x.scopes)}
+
+    def _lacks_share(self, scope: ScopeNumber, now: float) -> bool:
+        """Return whether a scope has a free address for every server, but none that this node can lease or claim."""
+        if self._leases.free_in_scope(scope) or self._components.usage.count(scope, now)[2] <= len(
+            self._peers.partners
+        ):
+            return False
+        extents, arbitration = self._leases.plan.blocks_of(scope), self._components.arbitration
+        step = 1 + sum(map(len, extents)) // _SAMPLED_BLOCKS
+        sample = [BlockIndex(index) for blocks in extents for index in blocks[::step]]
+        unclaimed = (BlockState.FREE, BlockState.CLAIMING)
+        return not any(self._table.state(x) in unclaimed and arbitration.may_claim_alone(x, now) for x in sample)
 
     def client_address(self, partner: NodeIdentity) -> str:
         """Return the IPv4 address at which a failover partner serves clients."""
@@ -173,7 +203,8 @@ class ReachInspection(Component):
         mask, inside = options.get(c.OPT_SUBNET_MASK, HOST_MASK), self._leases.plan.network_of(scope).prefix
         routers = addresses_in(options.get(c.OPT_ROUTER, b"")) if mask != HOST_MASK else ()
         stray = [dotted(each) for each in routers if (each ^ inside) & int.from_bytes(mask, "big")]
-        return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers, stray)
+        near = [text for text in map(dotted, routers) if text not in stray]
+        return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers, stray, near)
 
 
 def _add_relays(by_first_address: dict[int, SubnetReach], arrivals: Arrivals) -> None:

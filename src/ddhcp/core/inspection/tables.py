@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
@@ -21,11 +22,13 @@ from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.lease import DECLINED, LEASED
+from ..state.limits import remember
 from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, ReplicaPeerView, Sighting, Totals, Wait
 from ..wiring import Components
 from .redundancy import RedundancyInspection
 from .slots import SlotInspection
 
+MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgotten
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
@@ -60,6 +63,7 @@ class Inspection(Component):
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
+        self._introduced: OrderedDict[NodeIdentity, str] = OrderedDict()
         self.slots = SlotInspection(components)
         self._learning = components.learning
         self._claimer = components.claimer
@@ -76,6 +80,10 @@ class Inspection(Component):
         """The node's own address on the server link (16 bytes), zeros before that is known."""
         return self._context.address
 
+    def introduce(self, address: NodeIdentity, name: str) -> None:
+        """Show a node that this one has never heard under the name that a partner knows. No decision depends on it."""
+        remember(self._introduced, address, name, MAX_INTRODUCED)
+
     def name_of(self, address: NodeIdentity) -> str:
         """Return the name of the node at ``address``, or "". Duplicate names get the end of the MAC as a suffix."""
         own, peer = self._context.config.name, self._peers.get(address)
@@ -83,6 +91,8 @@ class Inspection(Component):
             name, node_id = own, self._context.node_id
         else:
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
+            if not name:
+                return self._introduced.get(address, "")
         is_alone = not name or self._peers.count_named(name) + (name == own) == 1
         return name if is_alone else f"{name}-{node_id[4:6].hex()}"
 
@@ -96,13 +106,14 @@ class Inspection(Component):
             tentative,
             *counts[BlockState.CLAIMED : BlockState.ORPHAN],
         )
+        early = sum(leases.usage(x)[1] for x in self._leased_before_claim() if not self.slots.is_slot_block(x))
         return Totals(
             blocks=blocks,
             orphans=counts[BlockState.ORPHAN],
             held=len(self._holds) - ipv6.held,
             leases_free=leases.free_count,
             leases_offered=leases.offered_count - ipv6.offered,
-            leases_leased=leases.leased_count - ipv6.leased,
+            leases_leased=leases.leased_count - ipv6.leased + early,
             bindings=len(leases) - ipv6.bindings,
             peers=len(self._peers) - sum(self._peers.get(node) is not None for node in self._peers.retired),
             clients_waiting=self._demand.total - ipv6.waiting,
@@ -110,7 +121,7 @@ class Inspection(Component):
             is_stopping=self._context.stopping,
             link_up=self._context.has_carrier,
             leases_declined=leases.declined_count - ipv6.declined,
-            leases_replicated=leases.replica_count - ipv6.replicated,
+            leases_replicated=leases.replica_count - ipv6.replicated - early,
             ipv6=ipv6 if self.slots.is_in_use else None,
         )
 

@@ -119,11 +119,11 @@ class ClaimArbitration(Component):
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
             self._verify_unused_consent(index, now)
             return False
-        return self._is_own_share(index, now) or not any(
+        return self.may_claim_alone(index, now) or not any(
             self._is_silent(x, now) for x in self._required_peers(index, now)
         )
 
-    def _is_own_share(self, index: BlockIndex, now: float) -> bool:
+    def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
         return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
@@ -153,7 +153,7 @@ class ClaimArbitration(Component):
 
     def missing_consents(self, block: Block, now: float) -> list[Peer]:
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
-        if not self._requires_consent or (block.was_free and self._is_own_share(block.index, now)):
+        if not self._requires_consent or (block.was_free and self.may_claim_alone(block.index, now)):
             return []
         if block.is_forfeited and (silent := self._silent_since_pause(now)):
             return silent

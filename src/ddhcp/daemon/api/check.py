@@ -62,6 +62,8 @@ class Check:
 
         def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> Answer:
             evidence.checked = dict(reports)
+            missing = [x.address for x in self._node.inspect.known_peers(clock()) if x.state != "up"]
+            states.update((peer, ABSENT) for peer in (*missing, *evidence.absentees()) if peer in states)
             states.update((peer, CHECKED) for peer in trials if peer in reports)
             return self._answer(states, trials, reports) | {"servers_left_out": len(known) - len(peers)}
 
@@ -78,6 +80,7 @@ class Check:
         offered = [each for trial in trials.values() for each in trial.offered]
         own = self._problems()
         found = [*own, *self._problems_of_peers(trials, own), *_lacking(offered), *_failing_resolvers(trials)]
+        found += _silent_routers(trials)
         found += self._resolvers_on_one_server(offered, reports, judged)
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
             found += _strangers(reports)  # otherwise the reply may be a peer's
@@ -140,6 +143,19 @@ def _lacking(offered: list[Offered]) -> Iterator[Problem]:
         yield Problem(
             "no-dns-server", WARNING,
             f"Clients in {listed(networks)} get no DNS server. Name one: {_set_dns(networks, 'ADDRESS')}",
+        )  # fmt: skip
+
+
+def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+    """Report the routers that answer none of the servers on their link."""
+    asked = [each for trial in trials.values() for each in trial.routers]
+    silent = {each.address for each in asked} - {each.address for each in asked if each.has_answered}
+    offered = [each for trial in trials.values() for each in trial.offered]
+    if found := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.routers if x in silent)):
+        yield Problem(
+            "router-silent", WARNING,
+            f"No host answers ARP for the address of a router: {listed(found)}. Start that router, or correct "
+            "`routers`.",
         )  # fmt: skip
 
 

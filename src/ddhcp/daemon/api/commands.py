@@ -167,7 +167,9 @@ class Api:
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "peer-down": lambda arguments: declare_peer_down(node, self._feed(arguments), arguments, clock()),
-            "retire": lambda arguments: retire_peer(node, self._feed(arguments), arguments, clock()),
+            "retire": lambda arguments: retire_peer(
+                node, self._feed(arguments), arguments, self.cluster.evidence.absentees(), clock()
+            ),
             "end-wait": lambda arguments: end_waits(node, self._feed(arguments), clock()),
             "drain": self._drain,
             "reload": self._reload,

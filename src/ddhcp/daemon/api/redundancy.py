@@ -135,7 +135,8 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
     yield from _missing_peers(view)
     if view.unreplicated:
         missing = [peer for peer in view.peers if peer.state != "up"]
-        remedy = f"Bring back {labels(missing)}, or add a server." if missing else "See `ddhcpctl peers`."
+        otherwise = "retire what will stay off" if _has_running_partner(view) else "add a server"
+        remedy = f"Bring back {labels(missing)}, or {otherwise}." if missing else "See `ddhcpctl peers`."
         has_copies = len(missing) < len(view.peers)
         where = "on fewer servers than intended" if has_copies else "on this server only"
         yield Problem(
@@ -186,9 +187,15 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
         )  # fmt: skip
 
 
+def _has_running_partner(view: RedundancyView) -> bool:
+    return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
+
+
 def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
     """Say what the absence of a peer means for clients, and what the operator can do."""
     name = quote(label(peer))
+    if _has_running_partner(view):
+        return f"The other servers go on. Start it again or, if it was replaced, run `ddhcpctl retire {name}`."
     if peer.phase == STOPPED.name:
         return (
             f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` frees the "

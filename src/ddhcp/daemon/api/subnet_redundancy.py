@@ -2,7 +2,7 @@
 
 A server is proven where clients' messages, or the trial requests of ``check``, have reached it. It is unreached if a
 failover partner has got or sent messages that it should have got too. Other peers are not compared: in a mesh each
-node has clients of its own.
+node has clients of its own. A server that is reached is still unready while it lacks lease records or free addresses.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from typing import Final
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...primitives.identifiers import NO_PEER, NodeIdentity
-from ..cluster.evidence import TRIAL_S, Dated, Evidence
-from ..cluster.reports import Answer, SubnetReport
+from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
+from ..cluster.reports import NEVER, Answer, SubnetReport
 from .health import MAX_NAMED, WARNING, Problem, counted, listed
 from .subnets import node_name
 
@@ -27,13 +27,17 @@ SUBNETS_PER_S: Final = 500  # a judgement is reused for a second per so many sub
 
 REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
 PROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT = "proven", "unreached", "silent", "not-serving", "absent"
-SERVER_STATES: Final = (PROVEN, UNPROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT)
+UNREADY: Final = "unready"
+SERVER_STATES: Final = (PROVEN, UNPROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT, UNREADY)
 BY_CLIENTS, BY_CHECK = "clients", "check"
 
 
 @dataclass(slots=True)
 class Server:
-    """What is known about one server in one subnet. ``at``: the time of the evidence. ``relay``: one that misses it."""
+    """What is known about one server in one subnet. ``at``: the time of the evidence. ``relay``: one that misses it.
+
+    ``is_settling``: it has been unready only for as long as a start or a new subnet explains.
+    """
 
     name: str
     state: str
@@ -41,6 +45,7 @@ class Server:
     at: float = -math.inf
     relay: str = ""
     is_on_link: bool = True
+    is_settling: bool = False
 
 
 @dataclass(slots=True)
@@ -61,6 +66,12 @@ class Judgement:
             return UNUSED
         possible = self.count(PROVEN, UNPROVEN)
         return REDUNDANT if self.count(PROVEN) > 1 else UNPROVEN if possible > 1 else SINGLE if possible else NONE
+
+    @property
+    def is_at_risk(self) -> bool:
+        """Whether a running partner has a lasting reason not to serve beside the only server."""
+        faulty = [x for x in self.servers if x.state in (UNREACHED, SILENT, NOT_SERVING, UNREADY) and not x.is_settling]
+        return self.state == SINGLE and bool(faulty)
 
     @property
     def text(self) -> str:
@@ -103,6 +114,11 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
             f"{name} has no client interface there: give it an address in that network, on an interface that "
             "client-interfaces admits, or list the subnet's relay agent in `relays`."
         )
+    if server.state == UNREADY:
+        return (
+            f"{name} has no free address there, or lacks lease records, so it could not serve alone. That passes "
+            f"within seconds of a start or change; otherwise `ddhcpctl status` on {name} shows what it waits for."
+        )
     if server.state == SILENT:
         return (
             f"The replies of {name} do not arrive: let its firewall and switch port pass UDP from port {port} to "
@@ -132,6 +148,7 @@ class _Seen:
         self.is_on_link, self.answers = report.is_on_link, report.answers
         self.since, self.until = dated.at - report.served_age / 1000, dated.at
         self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
+        self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
         self.paths = [(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
         self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
 
@@ -162,6 +179,8 @@ def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
     trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
     if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
         return Server(name, SILENT, BY_CHECK, trials[0].tried_at)
+    if own.unready_s is not None and any(other.unready_s is None for other in others):
+        return Server(name, UNREADY, is_settling=own.unready_s < SETTLE_S)
     relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
     if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
         return Server(name, UNPROVEN)
@@ -249,10 +268,7 @@ class SubnetRedundancy:
         unserved = [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
         yield from _grouped("subnet-unserved", "No server is known to serve", unserved)
         if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
-            single = [x for x in judged if x.state == SINGLE and x.count(UNREACHED, SILENT, NOT_SERVING)]
-            yield from _grouped(
-                "subnet-not-redundant", "Only one server serves", [x for x in single if not x.count(ABSENT)]
-            )
+            yield from _grouped("subnet-not-redundant", "Only one server serves", [x for x in judged if x.is_at_risk])
 
 
 def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]:

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from ipaddress import ip_address
 
 from ...console.durations import duration
 from ...core import Node, dotted
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
 from ...core.views import ReplicaPeerView
+from ...primitives.identifiers import NodeIdentity
+from ..cluster.reports import Absentee
 from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
 from .health import MAX_NAMED
 from .redundancy import label, labels, wait_s
 from .rows import address_text
 
+Absentees = Mapping[NodeIdentity, Absentee]
+
 
 def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _silent_peer(node, arguments, now)
+    peer = _silent_peer(node, arguments, {}, now)
     feed(DeclarePeerDown(peer.address))
     return {
         "name": peer.name or None,
@@ -29,9 +33,11 @@ def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], argum
     }
 
 
-def retire_peer(node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, now: float) -> Answer:
-    """Execute ``retire``. Raises :class:`RequestError` if the peer is still running."""
-    peer = _silent_peer(node, arguments, now)
+def retire_peer(
+    node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, absentees: Absentees, now: float
+) -> Answer:
+    """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
+    peer = _silent_peer(node, arguments, absentees, now)
     feed(RetirePeer(peer.address))
     return {"name": peer.name or None, "address": address_text(peer.address)}
 
@@ -43,8 +49,8 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> Answe
     return {"ended_s": math.ceil(left_s)}
 
 
-def _silent_peer(node: Node, arguments: Arguments, now: float) -> ReplicaPeerView:
-    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), now)
+def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: float) -> ReplicaPeerView:
+    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), absentees, now)
     if peer.state == "up":
         raise RequestError(
             f"{label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "
@@ -58,7 +64,7 @@ def _silent_peer(node: Node, arguments: Arguments, now: float) -> ReplicaPeerVie
     return peer
 
 
-def _find_peer(node: Node, wanted: str, now: float) -> ReplicaPeerView:
+def _find_peer(node: Node, wanted: str, absentees: Absentees, now: float) -> ReplicaPeerView:
     """Look a peer up by name, node id, or its address on the server link or a client link."""
     if not wanted:
         raise RequestError('"node" must be the name or address of a peer')
@@ -67,10 +73,17 @@ def _find_peer(node: Node, wanted: str, now: float) -> ReplicaPeerView:
     except ValueError:
         key = wanted.lower()
     peers = node.inspect.known_peers(now)
+    known = {peer.address for peer in peers}
+    peers += [
+        ReplicaPeerView(identity, each.name, "unreachable", 0.0, is_partner=False, is_on_client_link=False)
+        for identity, each in absentees.items()
+        if identity not in known
+    ]
     aliased = {
         row.address for row in node.peers_of_ours() if row.partner_address and key == dotted(row.partner_address)
     }
     aliased |= {row.address for row in node.inspect.peers(now) if key == row.node_id.hex()}
+    aliased |= {identity for identity, each in absentees.items() if key == each.address}
     found = [
         peer
         for peer in peers

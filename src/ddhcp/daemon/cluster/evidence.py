@@ -6,6 +6,7 @@ Only partners are asked regularly, by unicast, so a mesh has no such traffic. Ol
 from __future__ import annotations
 
 import math
+import re
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -18,15 +19,32 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..links.trial import Examination, Link, Results
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
-from .reports import Answer, Complaint, Offered, Path, Report, Resolver, SubnetReport, Trial, age, pack, unpack
+from .reports import (
+    Absentee,
+    Answer,
+    Complaint,
+    Offered,
+    Path,
+    Report,
+    Resolver,
+    Router,
+    SubnetReport,
+    Trial,
+    age,
+    pack,
+    unpack,
+)
 from .requests import END, Requests
 
 ASK_EVERY_S: Final = 10.0
+SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is ready sooner
+ASK_SOON_S: Final = 2.0  # meanwhile
 SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
 TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
 TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
 MAX_PACKED_BYTES: Final = 1 << 19
+_IDENTITY: Final = re.compile("[0-9a-f]{32}")
 
 T = TypeVar("T", Report, Trial)
 
@@ -64,6 +82,7 @@ class Evidence:
         self._trial_requests: Requests[m.ReportReply] = Requests(TRIAL_TIMEOUTS_S)
         self._due_at = 0.0
         self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
+        self._unready_since: dict[str, float] = {}  # by network
         self._tried: dict[Link, tuple[float, list[Answer]]] = {}
         self._trial: Deferred[Trial] | None = None  # while it runs
         self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
@@ -93,9 +112,20 @@ class Evidence:
             reports = {NO_PEER: own} | {peer: _dated(*each) for peer, each in found.items()}
             if now >= self.reports.get(NO_PEER, own).at:  # rounds may overlap
                 self.reports = reports
+            for identity, absentee in self.absentees().items():
+                self._node.inspect.introduce(identity, absentee.name)
+            if any(x.unready_age < 1000 * SETTLE_S for each in reports.values() for x in each.report.subnets):
+                self._due_at = min(self._due_at, now + max(ASK_SOON_S, len(own.subnets) / SUBNETS_PER_S))
             return reports
 
         return self._fetch(Report, self._report_requests, peers, now).map(keep)
+
+    def absentees(self) -> dict[NodeIdentity, Absentee]:
+        """Return the servers that the peers miss, by identity. A node that joined later has never heard them."""
+        told = [
+            x for peer, each in self.reports.items() if peer != NO_PEER for x in each.report.absentees[:MAX_SERVERS]
+        ]
+        return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
 
     def current(self, now: float) -> dict[NodeIdentity, Dated]:
         """Return the reports to judge by."""
@@ -161,8 +191,16 @@ class Evidence:
     def _report(self, now: float) -> Report:
         served = {(x.network, tuple(x.links)): x for x in self._used() if x.is_served or x.takes_any_relay}
         self._served_since = {key: self._served_since.get(key, now) for key in served}
+        reach = self._node.subnets.reach
+        unready = reach.unready([x for x in served.values() if x.is_served], now) if reach.has_partners else ()
+        self._unready_since = {network: self._unready_since.get(network, now) for network in unready}
         subnets = [self._subnet_report(subnet, self._served_since[key], now) for key, subnet in served.items()]
-        return Report([*self.addresses(), *filter(None, [self._node.subnets.reach.duid()])], subnets)
+        absentees = [
+            Absentee(x.address.hex(), x.name, reach.client_address(x.address))
+            for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
+            if x.is_partner and x.state != "up" and not x.is_running
+        ]
+        return Report([*self.addresses(), *filter(None, [reach.duid()])], subnets, absentees)
 
     def _subnet_report(self, subnet: SubnetReach, since: float, now: float) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]
@@ -172,6 +210,7 @@ class Evidence:
             [Path(relay, age(x.at, now), age(x.thrice_since, now)) for relay, x in arrivals if x.at > -math.inf],
             age(max((each.informed_at for each in subnet.links.values()), default=-math.inf), now),
             age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
+            age(self._unready_since.get(subnet.network, -math.inf), now),
         )  # fmt: skip
 
     def _run_trial(self, now: float) -> Deferred[Trial]:
@@ -181,9 +220,11 @@ class Evidence:
         served, reach = [subnet for subnet in self._used() if subnet.is_served], self._node.subnets.reach
         told = {subnet.network: reach.told(subnet) for subnet in served}
         offered = [
-            Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers, x.stray_routers) for network, x in told.items()
+            Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers, x.stray_routers, x.routers)
+            for network, x in told.items()
         ]
         links = dict.fromkeys(Link(name, subnet.is_ipv6) for subnet in served for name in subnet.links)
+        routers = [(name, x) for subnet in served for name in subnet.links for x in told[subnet.network].routers]
         resolvers = dict.fromkeys(address for each in offered for address in each.dns_servers)
 
         def conclude(results: Results) -> Trial:
@@ -191,11 +232,12 @@ class Evidence:
                 link: (results.began_at, [Answer(*each) for each in found]) for link, found in results.answers.items()
             }
             self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
-            return Trial(offered, [Resolver(*each) for each in results.resolvers.items()], self.problems())
+            asked = [Resolver(*each) for each in results.resolvers.items()]
+            return Trial(offered, asked, self.problems(), [Router(*each) for each in results.routers.items()])
 
         def end(outcome: Trial | Exception) -> None:
             self._trial = None
 
-        trial = self._trial = self.examine(Examination(list(links), list(resolvers))).map(conclude)
+        trial = self._trial = self.examine(Examination(list(links), list(resolvers), routers)).map(conclude)
         trial.then(end)
         return trial

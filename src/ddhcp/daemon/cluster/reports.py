@@ -36,7 +36,7 @@ class SubnetReport(NamedTuple):
     """A subnet that the sender has served for ``served_age``.
 
     ``informed_age``: of its last reply to a trial request on the link. ``trial_age``: of its own last trial request
-    there, which got the ``answers``.
+    there, which got the ``answers``. ``unready_age``: since when it could not serve there alone; ``NEVER`` if it can.
     """
 
     network: str
@@ -46,6 +46,15 @@ class SubnetReport(NamedTuple):
     informed_age: int
     trial_age: int
     answers: list[Answer]
+    unready_age: int
+
+
+class Absentee(NamedTuple):
+    """A partner of the sender that has stopped answering. ``identity``: hexadecimal. ``address``: on a client link."""
+
+    identity: str
+    name: str
+    address: str
 
 
 class Report(NamedTuple):
@@ -53,6 +62,7 @@ class Report(NamedTuple):
 
     identifiers: list[str]
     subnets: list[SubnetReport]
+    absentees: list[Absentee]
 
 
 class Offered(NamedTuple):
@@ -63,6 +73,7 @@ class Offered(NamedTuple):
     lacks_dns: bool
     dns_servers: list[str]
     stray_routers: list[str]
+    routers: list[str]
 
 
 class Resolver(NamedTuple):
@@ -70,6 +81,13 @@ class Resolver(NamedTuple):
 
     address: str
     fault: str
+
+
+class Router(NamedTuple):
+    """A router on one of the sender's links, for which the sender has asked by ARP."""
+
+    address: str
+    has_answered: bool
 
 
 class Complaint(NamedTuple):
@@ -86,6 +104,7 @@ class Trial(NamedTuple):
     offered: list[Offered]
     resolvers: list[Resolver]
     problems: list[Complaint]
+    routers: list[Router]
 
 
 def age(at: float, now: float) -> int:

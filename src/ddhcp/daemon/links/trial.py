@@ -1,4 +1,4 @@
-"""The packets of ``ddhcpctl check``: ask each link's DHCP servers as a client would, and ask DNS servers for a name.
+"""The packets of ``ddhcpctl check``: ask each link's DHCP servers as a client would, and try routers and DNS servers.
 
 DHCPINFORM and Information-request ask for options alone, so no server sets an address aside. They leave by a packet
 socket, which needs no client port, and which sees replies that this machine's firewall drops.
@@ -12,7 +12,7 @@ import selectors
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
@@ -21,6 +21,7 @@ from ...core import dotted
 from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
 from ...dhcp import constants as c
 from ...system.clock import boot_time
+from .arp_probe import own_address_near, parse_sender, probe_frame
 from .interfaces import Interface, get_interface
 
 ATTEMPTS: Final = 3
@@ -28,11 +29,13 @@ REPEAT_S: Final = 0.5
 DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP server
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
+MAX_ROUTERS: Final = 512
 MAX_ANSWERS: Final = 16  # per link
 DNS_PORT: Final = 53
 _SILENT: Final = "does not answer"
 
 _ETH_P_IP: Final = 0x0800
+_ETH_P_ARP: Final = 0x0806
 _ETH_P_IPV6: Final = 0x86DD
 _MAX_FRAME_BYTES: Final = 9216
 _UDP: Final = struct.Struct("!HHHxx")
@@ -54,19 +57,24 @@ class Link(NamedTuple):
 
 
 class Examination(NamedTuple):
-    """The links on which to ask, and the addresses of the DNS servers to ask."""
+    """The links on which to ask, the addresses of the DNS servers, and each router's interface and address."""
 
     links: list[Link]
     resolvers: list[str]
+    routers: list[tuple[str, str]]
 
 
 @dataclass(slots=True)
 class Results:
-    """Who has answered on each link that could be tried, and why clients cannot use each DNS server, or ""."""
+    """Who has answered on each link that could be tried, and why clients cannot use each DNS server, or "".
+
+    ``routers``: whether each that could be asked has answered.
+    """
 
     answers: dict[Link, list[Sender]]
     resolvers: dict[str, str]
     began_at: float = 0.0
+    routers: dict[str, bool] = field(default_factory=dict)
 
 
 def examine(wanted: Examination) -> Results:
@@ -80,6 +88,8 @@ def examine(wanted: Examination) -> Results:
                 sends += _ask_link(link, results, stack, selector)
         for address in wanted.resolvers[:MAX_RESOLVERS]:
             sends += _ask_resolver(address, results, stack, selector)
+        with contextlib.suppress(OSError):
+            sends += _ask_routers(wanted.routers[:MAX_ROUTERS], results, stack, selector)
         results.began_at = boot_time()
         for attempt in range(1, ATTEMPTS + 1):
             for send in sends:
@@ -164,6 +174,33 @@ def _sender6(frame: bytes, xid: int) -> Sender | None:
     reply = dhcp6.Message.decode(frame[_UDP6_AT + _UDP.size : _UDP6_AT + size])
     is_ours = reply.xid == xid and reply.kind == dhcp6.constants.REPLY
     return (str(IPv6Address(frame[22:38])), reply.server_id[: dhcp6.MAX_DUID].hex()) if is_ours else None
+
+
+# --- routers --------------------------------------------------------------------------------------
+
+
+def _ask_routers(
+    routers: list[tuple[str, str]], results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
+) -> Iterator[Callable[[], object]]:
+    """Ask by ARP as a client would. Many routers ignore an echo request."""
+    kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
+    sock = stack.enter_context(socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ARP)))
+    asked = set()
+
+    def receive() -> None:
+        frame, (name, *_) = sock.recvfrom(_MAX_FRAME_BYTES)
+        if (sender := parse_sender(frame, b"")) is not None and (name, dotted(sender[0])) in asked:
+            results.routers[dotted(sender[0])] = True
+
+    selector.register(sock, selectors.EVENT_READ, receive)
+    for name, router in routers:
+        interface, address = get_interface(name), int(ip_address(router))
+        if interface is None or not interface.mac or not (own := own_address_near(interface, address)):
+            continue
+        results.routers[router] = address in [each[0] for each in (interface.ipv4, *interface.more_ipv4) if each]
+        asked.add((name, router))
+        if not results.routers[router]:
+            yield partial(sock.sendto, probe_frame(interface.mac, address, own), (name, _ETH_P_ARP))
 
 
 # --- DNS ------------------------------------------------------------------------------------------

@@ -25,6 +25,7 @@ from ...settings import Settings, combine, load, names, parse, schema
 from ...settings.listen_address import ANY, ListenAddress
 from ...settings.value_types import toml
 from ..api.health import FAILING
+from ..api.subnet_redundancy import UNREADY
 from ..http.service import require_libraries
 from ..links.interfaces import get_interface, interface_with_address
 from ..links.other_servers import find_dhcp_servers
@@ -45,6 +46,7 @@ from .instance import Instance, provide_unit, write_file
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 
+CHECKS = 4  # at most, while a new server is still being given its free addresses
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
 PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
 INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for five seconds
@@ -118,10 +120,14 @@ class _Setup:
         """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
         self._dialogue.say("Checking the servers and what clients are told ...")
         try:
-            return self._instance.daemon.ask("check")
+            for _ in range(CHECKS):
+                found = self._instance.daemon.ask("check")
+                if not any(x["state"] == UNREADY for each in found["subnets"] for x in each["redundancy"]["servers"]):
+                    break
         except CtlError as error:
             self._dialogue.warn(f"the check did not run: {error}")
             return None
+        return found
 
     # --- a second run -----------------------------------------------------------------------------
 

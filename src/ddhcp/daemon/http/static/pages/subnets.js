@@ -22,6 +22,7 @@ const SERVER_STATES = {
   unreached: ["warning", "Others got clients' messages that it did not."],
   silent: ["warning", "Its replies do not arrive."],
   "not-serving": [null, "It has no interface or relay there."],
+  unready: ["warning", "It lacks free addresses or lease records there."],
   absent: ["warning", "It is stopped or unreachable."],
 };
 

@@ -1,0 +1,80 @@
+"""A server that joins while a member of the pair is off; in virtual time."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Node
+from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
+from support.managed_lan6 import ManagedLan6, Server
+
+OLD, SURVIVOR, NEW = range(3)
+
+
+@pytest.fixture
+def replaced(tmp_path, monkeypatch):
+    """Return a function that ends the old server in a given way, and lets a new one join."""
+    with contextlib.ExitStack() as resources:
+        lan = ManagedLan6(tmp_path, monkeypatch, resources)
+
+        def join_after(end):
+            assert len(lan.arrive(70)) == 70  # every block is claimed
+            if end == "stop":
+                lan.stop(OLD)
+            else:
+                lan.kill(OLD)
+            if end == "peer-down":
+                lan.declare_down(OLD, at=SURVIVOR)
+            lan.add(Node(replace(lan.nodes[SURVIVOR].config, name="shed"), random.Random(1)))
+            lan.servers.append(Server(lan, NEW, tmp_path, resources))
+            lan._boot(NEW)
+            lan.pass_time(2 * ASK_EVERY_S)
+            return lan
+
+        yield join_after
+
+
+@pytest.mark.parametrize("end", ["stop", "crash"])
+def test_the_new_server_stands_in_for_the_survivor_before_the_old_one_is_retired(replaced, end):
+    lan = replaced(end)
+    known = list(lan.held)
+    lan.kill(SURVIVOR)
+    assert len(lan.arrive(5)) == 5
+    assert 0 not in lan.renew(known)
+    assert not lan.duplicates
+
+
+def test_the_old_server_may_return_beside_the_new_one(replaced):
+    lan = replaced("crash")
+    lan.kill(SURVIVOR)
+    lan.arrive(5)
+    lan.start(OLD, SURVIVOR)
+    lan.arrive(100)
+    assert len(set(lan.held.values())) == len(lan.held) > 100
+    assert 0 not in lan.renew(list(lan.held))
+
+
+@pytest.mark.parametrize(("end", "name"), [("stop", "attic"), ("crash", "10.0.0.2"), ("peer-down", "attic")])
+def test_the_new_server_retires_the_old_one_by_name(replaced, end, name):
+    lan = replaced(end)
+    assert lan.servers[NEW].ask("retire", node=name)["name"] == "attic"
+    lan.pass_time(ASK_EVERY_S + 1)
+    for at in (SURVIVOR, NEW):
+        assert len(lan.servers[at].ask("status")["redundancy"]["peers"]) == 1
+    with pytest.raises(RequestError, match="no peer"):
+        lan.servers[NEW].ask("retire", node=name)
+
+
+@pytest.mark.parametrize("end", ["stop", "crash"])
+def test_the_check_of_the_new_server_advises_to_retire_the_old_one(replaced, end):
+    found = replaced(end).servers[NEW].ask("check")
+    said = " ".join(each["text"] for each in found["findings"])
+    assert "`ddhcpctl retire attic`" in said
+    assert "peer-down" not in said
+    assert "add a server" not in said
+    assert {"name": "attic", "state": "absent"} in found["servers"]
