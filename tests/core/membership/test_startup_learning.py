@@ -62,6 +62,26 @@ def test_a_node_whose_link_carries_nothing_at_first_leases_no_address_in_use(con
     assert address not in held
 
 
+@pytest.mark.parametrize("nodes", [3, 8])
+def test_a_node_that_hears_only_unicasts_at_first_learns_the_mesh_once_multicasts_pass(nodes) -> None:
+    """batman-adv's bridge loop avoidance drops multicasts for up to 30 s, but passes a forwarded renewal."""
+    swarm = VirtualSwarm(nodes, ON_BATMAN)
+    swarm.run_for(60)
+    address = lease(swarm, 0)
+    swarm.run_for(20)
+    swarm.loses_multicasts = True
+    swarm.restart(0, Disk())
+    swarm.client_sends(1, message(c.REQUEST, 1, next(XIDS), ciaddr=address), source=address, destination=SERVER_ID)
+    swarm.run_for(30)
+    assert swarm.nodes[0].inspect.peers(swarm.now)
+    swarm.loses_multicasts = False
+    swarm.hooks.clear()
+    swarm.run_for(15)
+    assert (0, ("endlearning",)) in swarm.hooks
+    assert len(swarm.nodes[0].inspect.peers(swarm.now)) == nodes - 1
+    assert lease(swarm, 0, 2) != address
+
+
 @pytest.mark.parametrize("lone_start_s", [0, 15, 300])
 def test_the_first_node_serves_after_its_wait(lone_start_s) -> None:
     swarm = VirtualSwarm(1, replace(ROUTER, block_timeout_s=60, lone_start_s=lone_start_s))

@@ -1,7 +1,8 @@
 """The learning phase: a node that starts listens for a while before it claims an address block.
 
 Silence proves nothing: a mesh interface has a carrier long before it passes packets, and radio links lose multicasts.
-So the node keeps asking, both while it knows no claim and while a peer has not identified itself.
+So the node keeps asking, both while it knows no claim and while a peer has not identified itself. Nor does a unicast
+prove that multicasts pass: batman-adv's bridge loop avoidance drops those for the first 20 to 30 s.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import math
 from typing import Final
 
 from ..effects import RunHook
+from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
@@ -22,7 +24,8 @@ LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and
 QUIET_S: Final = 1.0  # learning ends after this long without a new peer or claim
 POLL_S: Final = 4.0  # between requests to a silent link
 ROUTES_S: Final = 25.0  # batman-adv needs this long for routes over two hops, at Gluon's originator interval
-MAX_QUERIES: Final = 12  # for unidentified peers, which are classic if they ignore all
+QUERY_BACKOFF: Final = 1 / 6  # of the time waited so far, between queries for unidentified peers: they may be classic
+UNHEARD_S: Final = 8.0  # if queries were ignored for this long, the claim requests before them were probably lost too
 _UNCLAIMED: Final = (BlockState.FREE, BlockState.BLOCKED, BlockState.TENTATIVE)
 
 
@@ -37,10 +40,11 @@ class Learning(Component):
         self._began_at = math.inf  # when the link first came up
         self._met_at = math.inf  # when it first knew a peer
         self._check_at = math.inf
-        self._asked_at = -math.inf
+        self._asked_at = -math.inf  # for all peers and claims
+        self._queried: list[Peer] = []  # the unidentified peers in the last query
+        self._queried_at = -math.inf
         self._known = (-1, 0)
         self._was_silent = False
-        self._queries_left = MAX_QUERIES
 
     def link_up(self, now: float) -> None:
         """Start learning the peers' block claims when the server link first comes up."""
@@ -93,15 +97,25 @@ class Learning(Component):
         if now < self._earliest_end():
             if now >= self._asked_at + POLL_S:
                 self._ask_all(now)
-        elif self._was_silent and self._knows_claim():  # the link has begun to work, perhaps in the middle of a round
+        elif self._has_begun_to_work():  # perhaps in the middle of a round
             self._ask_all(now)
             self._check_at = now + LISTENED_S
         elif self._peers.are_all_ddhcp():
             return self._known == before
-        elif self._queries_left and now >= self._asked_at + QUIET_S / 2 + spread_s(self._peers):
-            self._queries_left, self._asked_at = self._queries_left - 1, now
-            self._discovery.query([peer.address for peer in self._peers if not peer.is_ddhcp])
+        elif now >= self._next_query_at():
+            self._queried, self._queried_at = [peer for peer in self._peers if not peer.is_ddhcp], now
+            self._discovery.query([peer.address for peer in self._queried])
         return False
+
+    def _has_begun_to_work(self) -> bool:
+        """Return whether multicasts pass now, but did not when this node last asked for the claims."""
+        if self._was_silent and self._knows_claim():
+            return True
+        return self._queried_at > self._asked_at + UNHEARD_S and any(peer.is_ddhcp for peer in self._queried)
+
+    def _next_query_at(self) -> float:
+        last_at = max(self._asked_at, self._queried_at)
+        return last_at + max(QUIET_S / 2 + spread_s(self._peers), QUERY_BACKOFF * (last_at - self._asked_at))
 
     def _ask_all(self, now: float) -> None:
         self._asked_at, self._was_silent = now, not self._knows_claim()
