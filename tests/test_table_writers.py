@@ -26,7 +26,8 @@ METHODS = [
 ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}
 # A partner's state machine, whose fields only ``authority/`` writes.
 PARTNER_FIELDS = (
-    "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank"
+    "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank "
+    "known_term_s"
 )
 # Fields that exist only for ddhcpd and older releases.
 COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}
