@@ -255,5 +255,3 @@ class Partners(Component):
         peer.has_handed_over = row.has_resigned
         if row.is_down and not row.has_resigned:
             peer.gone_at = row.known_until
-        if row.partner_address and (row.is_down or row.has_resigned):
-            peer.is_unreachable, peer.has_left = True, row.has_resigned

@@ -74,6 +74,9 @@ class PersistedPeers(Component):
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         self._partners.restore(peer, row)
+        is_stopped = self._partners.is_stopped(peer)
+        if row.partner_address and (peer.is_down or is_stopped):
+            peer.is_unreachable, peer.has_left = True, is_stopped
         is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
         if not peer.is_down and (row.partner_address or is_routed):
             # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.
