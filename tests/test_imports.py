@@ -26,7 +26,8 @@ PURE = {
 # The layers of each package, lowest first. Every subpackage must be listed; unlisted modules are above all layers.
 LAYERS = {
     "ddhcp.core.clients": (
-        "classification subnets renewal_cache exchange replies admission conflicts allocation handlers server dhcp6"
+        "classification subnets renewal_cache exchange replies replies4 admission conflicts allocation handlers server "
+        "dhcp6"
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config "

@@ -18,6 +18,7 @@ from typing import cast
 import pytest
 
 from ddhcp.core import Node, Pool
+from ddhcp.core.policy import Policy
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.api.commands import Api, Host
 from ddhcp.daemon.cli import build_parser as daemon
@@ -32,6 +33,7 @@ from ddhcp.settings import parse
 from ddhcp.settings.schema import ENTRIES, SETTINGS
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
+from support.dhcp6 import SUBNET
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
@@ -198,8 +200,10 @@ def test_a_database_of_the_fourth_release_loads_completely(dump: str, own: int, 
     """The stores of a dual-stack pair. The second server was shut down cleanly, and then the first one was killed."""
     path = restore(f"2b0f748/{dump}", tmp_path)
     identities = {n: bytes.fromhex(f"fe8000000000000000aa00fffe00000{n}") for n in (1, 2)}
+    policy = Policy(subnets6=(SUBNET,))
+    pool = Pool(0x0A0000C0, 26, 32).including(policy.slot_spans())
     for _ in ("migrate", "reopen"):
-        store = SqliteStore(path, Pool(0x0A0000C0, 26, 32))
+        store = SqliteStore(path, pool)
         contents = store.load()
         store.close()
         found = contents.start_event()
@@ -209,6 +213,13 @@ def test_a_database_of_the_fourth_release_loads_completely(dump: str, own: int, 
         assert [x.address for x in leased[:3]] == [0x0A0000DB, 0x0A0000E0, 0x0A0000E3]
         assert [x.identity.hex() for x in leased[3:]] == [f"05{ia}5e1000090003000102005e100009" for ia in ("03", "19")]
         assert (len(found.replica_sets), contents.skipped) == (6, 0)
+        assert [(x.binding6.address, x.binding6.length) for x in leased[3:]] == [
+            policy.slots.leased_at(x.address) for x in leased[3:]
+        ]
+        assert all(x.address in pool for x in found.leases)
+        assert all(pool.has_block(x.index) for x in (*found.blocks, *found.claims, *found.replica_sets))
+        assert all(len(x.members) == 2 for x in found.replica_sets)
+        assert len(found.leases) == (PROMISES / "2b0f748" / dump).read_text().count('INSERT INTO "lease"')
 
 
 def test_the_name_holders_file_loads_completely() -> None:

@@ -153,7 +153,7 @@ def test_the_counts_of_ipv4_leave_ipv6_out(lan):
 
 def test_an_ipv4_argument_does_not_reach_a_slot(lan):
     slot = slot_of(address(lan.laptop.held[0]), 128)
-    text = str(IPv4Address(slot))
+    text = str(IPv4Address(slot & 0xFFFFFFFF))
     for server in lan.servers:
         assert server.ask("leases", after=text)["leases"] == []
         assert server.ask("leases", after=text, everywhere=True)["leases"] == []

@@ -105,6 +105,13 @@ def test_a_block_has_one_owner_until_it_is_released_or_handed_over(etcd: Etcd) -
     assert first.handle(AskRegistry(3, 60)).standing == ()
 
 
+def test_blocks_of_slots_with_one_low_half_have_their_own_owners(etcd: Etcd) -> None:
+    one, other = (POOL.index_of(high << 32 | 0xE1234560) for high in (1, 1 << 29))
+    first, second = Session(etcd, POOL, FIRST), Session(etcd, POOL, SECOND)
+    assert first.handle(AskRegistry(1, 60, ((one, NOBODY),))).standing == (one,)
+    assert second.handle(AskRegistry(1, 60, ((one, NOBODY), (other, NOBODY)))).standing == (other,)
+
+
 def test_a_restarted_node_reclaims_only_the_blocks_in_its_store(etcd: Etcd) -> None:
     pool = Pool(0x0A010000, 16, 32)
     Session(etcd, pool, FIRST).handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))

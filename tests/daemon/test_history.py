@@ -20,6 +20,9 @@ from test_store import committed, load_store
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
+from ddhcp.core.ipv6.holder import holder_key
+from ddhcp.core.ipv6.prefix import Prefix
+from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.records import StoredHost, StoredPast
 from ddhcp.daemon.api import history, history_backfill, history_recorder
 from ddhcp.daemon.api.arguments import RequestError
@@ -98,6 +101,16 @@ def test_a_peers_lease_ends_at_its_estimated_expiry_unless_renewed(tmp_path: Pat
     assert read(path, ADDRESS, 700) == []
 
 
+def test_the_ipv6_history_of_format_8_is_found_by_its_prefix(tmp_path: Path) -> None:
+    path, delegated = tmp_path / "leases.sqlite", Prefix(0x20010DB81000 << 80, 56)
+    slot, holder = slot_of(delegated.first, 56), holder_key(b"", delegated.first, 56, b"duid")
+    with closing(sqlite3.connect(path)) as db, db:
+        db.executescript(f"{''.join(MIGRATIONS[:8])} pragma application_id = {APPLICATION_ID}; pragma user_version = 8")
+        db.execute("insert into past (address, mac, began_at, heard_at) values (?, ?, 1, 2)", (slot % 2**32, holder))
+    SqliteStore(path).close()
+    assert [(x.address, x.mac) for x in read_periods(path, HistoryQuery(delegated))] == [(slot, holder)]
+
+
 def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     path = tmp_path / "store"
     with closing(sqlite3.connect(path)) as db, db:
@@ -111,7 +124,7 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     found = load_store(path)
     assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
-        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (8,)
+        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (9,)
 
 
 @pytest.mark.parametrize("subject", [ADDRESS, PHONE, "Büro", None])

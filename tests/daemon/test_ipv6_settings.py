@@ -11,7 +11,6 @@ import pytest
 from ddhcp.console.errors import SettingsError
 from ddhcp.core import NodeConfig
 from ddhcp.core.ipv6.prefix import address_text
-from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy
 from ddhcp.daemon import config_check
 from ddhcp.daemon.core_config import node_config, pool_network
@@ -156,13 +155,11 @@ def test_spellings_of_a_range(rest: str) -> None:
     assert [str(each) for each in subnet.ranges] == ["2001:db8:1::100-2001:db8:1::1ff"]
 
 
-def two_addresses_on_one_slot() -> str:
-    seen: dict[int, int] = {}
-    address = int(IPv6Address("2001:db8:1::1"))
-    while seen.setdefault(slot_of(address, 128), address) == address:
-        address += 1 << 16
-    first, second = address_text(seen[slot_of(address, 128)]), address_text(address)
-    return f'{SUBNET}{HOST}address = "{first}"\n{OTHER}address = "{second}"'
+# Found by a search among two million pools.
+COLLIDING = "".join(
+    f'[[subnet]]\nnetwork = "2001:db8:{n}::/64"\nprefix-pools = {{ prefix = "{pool}::/48", length = 64 }}\n'
+    for n, pool in ((1, "3fff:6:5995"), (2, "3fff:1b:9603"))
+)
 
 
 @pytest.mark.parametrize(
@@ -198,7 +195,7 @@ def two_addresses_on_one_slot() -> str:
         (f'{SUBNET}{HOST}address = "2001:db8:1::7"\n{HOST}address = "2001:db8:1::8"', 7, "used by reservation[1]"),
         (f'{SUBNET}{HOST}prefix = "fd00::/48"\n{OTHER}prefix = "fd00:0:0:100::/56"', 8, "overlaps fd00::/48"),
         (f'{SUBNET}{HOST}prefix = "2001:db8:1::/48"', 5, "overlaps subnet 2001:db8:1::/64"),
-        (two_addresses_on_one_slot(), 8, "choose another address"),
+        (COLLIDING, 6, "3fff:1b:9603::/48 happens to need the same places in the lease table as 3fff:6:5995::/48"),
         ('ipv6-only-interfaces = "lab"', 1, "add it to client-interfaces"),
     ],
 )

@@ -158,7 +158,7 @@ def test_invalid_rows_are_skipped_and_counted(path: Path) -> None:
     good = (2, b"i", bytes(16), "leased", WALL, b"", 300, WALL)
     bad = [
         (-1, *good[1:]),
-        (1 << 32, *good[1:]),
+        (1 << 62, *good[1:]),
         (10, "text", *good[2:]),
         (11, b"", *good[2:]),
         (12, b"i" * 5000, *good[2:]),

@@ -36,7 +36,7 @@ from ddhcp.store.database import SqliteStore
 _INSTANTS_S = st.floats(-1e9, 1e9)
 _LEASES = st.builds(
     StoredLease,
-    address=st.integers(0, 2**32 - 1),
+    address=st.integers(0, 2**62 - 1),
     identity=st.binary(min_size=1, max_size=300),
     chaddr=st.binary(min_size=16, max_size=16),
     state=st.sampled_from(["leased", "released", "expired", "declined", "kept", "free"]),
@@ -151,7 +151,7 @@ def test_the_time_of_the_last_run_is_known_only_until_the_next_boot(tmp_path, mo
         "update lease set has_agreed = 'yes'",
         "update lease set relay_info = 5",
         "update lease set fqdn_flags = 256",
-        "update lease set address = 4294967296",
+        "update lease set address = 1 << 62",
         "update block set promised_until = x'00'",
         "update block set promised_until = 9e999",
         "update block set first_address = -1",

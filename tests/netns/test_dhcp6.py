@@ -6,6 +6,7 @@ import json
 import re
 import select
 import signal
+import sqlite3
 import subprocess
 import sys
 import time
@@ -18,6 +19,7 @@ from typing import Any
 import pytest
 
 from ddhcp.control_protocol.protocol import Command, Request
+from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.ctl.connection import ask
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL
 from ddhcp.testbed.mesh import Mesh
@@ -152,6 +154,49 @@ def test_clients_keep_their_leases_and_routes_through_the_death_of_either_server
             nodes[dead] = start(dead)  # before its interface is up
             script = "".join(f"; ip route add 2001:db8:{link + 1}::/64 via {relay}" for link, relay in relays.items())
             site.run(dead, f"ip link set lan0 up{script}")
+    assert not any("internal-error" in node.read_log() for node in nodes)
+
+
+@pytest.mark.parametrize("site", [7], indirect=True)
+def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site: Site, tmp_path: Path) -> None:
+    archive = subprocess.check_output(["git", "archive", "2b0f748", "src"], cwd=Path(__file__).parents[2])
+    subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
+    file = tmp_path / "pair.toml"
+    file.write_text(f'client-interfaces = ["lan0"]\n{TIMERS}{subnet(1)}')
+
+    def start(server: int, environment: dict[str, str] | None = None) -> Node:
+        store = str(tmp_path / f"{server}.sqlite")
+        return site.mesh.start(server, "-F", str(file), "-t", "2", "--store", store, environment=environment)
+
+    def stored(server: int) -> set[str]:
+        with closing(sqlite3.connect(tmp_path / f"{server}.sqlite")) as db:
+            rows = db.execute("select relay_info from lease where state = 'leased'")
+            return {read_binding(b"", relay_info).text for (relay_info,) in rows}
+
+    def add_replicated_clients(*machines: int) -> None:
+        started = [Client(site, machine, 0, list(PROGRAMS)[machine % len(PROGRAMS)]) for machine in machines]
+        clients.update({client: bound(client) for client in started})
+        held = {text for address, routed in clients.values() for text in (address, prefix_of(routed))}
+        assert len(held) == 2 * len(clients)
+        wait(lambda: all(stored(server) >= held for server in SERVERS), "all leases in both stores")
+
+    for server in SERVERS:
+        site.plug(server, 0, f"2001:db8:1::{server + 1}/64")
+    nodes = [start(server, {"PYTHONPATH": str(tmp_path / "src")}) for server in SERVERS]
+    site.plug(ROUTER, 0, "2001:db8:1::3/64")
+    site.advertise(ROUTER, 0)
+    wait(lambda: all("learning-ended" in node.read_log() for node in nodes), "both servers")
+    clients: dict[Client, tuple[str, str]] = {}
+    add_replicated_clients(3, 4)
+    for server in SERVERS:
+        assert "subnet_redundancy" not in api(nodes[server], "status"), "the released daemon is running"
+        nodes[server].stop()
+        nodes[server] = start(server)
+        wait(lambda: all(node.is_responding() and not problems(node) for node in nodes), "health")
+        add_replicated_clients(5 + server)
+        wait_for_renewals(clients, time.monotonic())
+    nodes[0].stop(signal.SIGKILL)
+    wait_for_renewals(clients, time.monotonic())
     assert not any("internal-error" in node.read_log() for node in nodes)
 
 

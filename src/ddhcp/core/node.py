@@ -90,7 +90,6 @@ class Node:
             e.ClientLinkDown: self._on_client_link_down,
             e.ClientLink6Up: self._on_client_link6_up,
             e.ClientLink6Down: self._on_client_link6_down,
-            e.Dhcp6Received: self._on_dhcp6,
             e.RestoreRegistrations: self._on_restore_registrations,
             e.AddressProbed: components.conflicts.probed,
             e.SetOption: self._on_set_option,
@@ -120,16 +119,17 @@ class Node:
             self._context.authenticator.catch_up(now)
         components = self._components
         components.absences.catch_up(now)
-        if not isinstance(event, e.DhcpReceived):
+        if not isinstance(event, e.DhcpReceived) and not isinstance(event, e.Dhcp6Received):
             self._handlers[type(event)](event, now)
         elif event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
-            components.strangers.on_beacon(event, now)
+            if isinstance(event, e.DhcpReceived):
+                components.strangers.on_beacon(event, now)
             components.absences.review(now)
         elif components.first_contact.admits_client(now):
-            self._server.receive(event, now)
+            self._on_client_message(event, now)
         else:
-            components.first_contact.hold(partial(self._server.receive, event))
+            components.first_contact.hold(partial(self._on_client_message, event))
         components.settle(now)
         components.directory.note(self._context.effects, now)
         if self._context.stopping:
@@ -202,7 +202,7 @@ class Node:
         if self._context.stopping:
             return
         self._context.stopping_since = now
-        self._own_blocks.abandon()
+        self._own_blocks.abandon(now)
         self._components.claims.on_stop()
         self._components.ack_gate.run(now)
         self._components.handover.begin(now)
@@ -326,15 +326,11 @@ class Node:
         if event.rows:
             self._components.load_dhcp6().registrations.restore(event.rows, now)
 
-    def _on_dhcp6(self, event: e.Dhcp6Received, now: float) -> None:
-        components = self._components
-        if event.data.startswith(BEACON):
-            components.detector.on_beacon(event.data, now)
-            components.absences.review(now)
-        elif components.first_contact.admits_client(now):
-            components.load_dhcp6().receive(event, now)
+    def _on_client_message(self, event: e.DhcpReceived | e.Dhcp6Received, now: float) -> None:
+        if isinstance(event, e.DhcpReceived):
+            self._server.receive(event, now)
         else:
-            components.first_contact.hold(partial(components.load_dhcp6().receive, event))
+            self._components.load_dhcp6().receive(event, now)
 
     # --- operator commands ------------------------------------------------------------------------
 

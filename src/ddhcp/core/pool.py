@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from ..primitives.identifiers import Address, BlockIndex
+from ..primitives.identifiers import HIGH_HALF, LOW_HALF, Address, BlockIndex
 from .address_set import AddressSet, Span, merge_spans
 
 MIN_PREFIX_LEN = 8  # a shorter prefix would be more than a private network can hold
@@ -48,8 +48,8 @@ class Pool:
     blocks. Raises :class:`PoolError` when these do not fit together.
 
     A block's index is its offset from the home prefix, modulo the address space. Home blocks thus have their classic
-    indices, and adding addresses renumbers nothing. ``address_count`` and ``block_count`` cover the whole pool; with
-    ``more``, indices are not contiguous.
+    indices, and adding addresses renumbers nothing. A slot's high half passes into the index unchanged.
+    ``address_count`` and ``block_count`` cover the whole pool; with ``more``, indices are not contiguous.
     """
 
     prefix: Address
@@ -97,19 +97,23 @@ class Pool:
 
     def index_of(self, address: Address) -> BlockIndex:
         """Return the index of the block that holds ``address``."""
-        return BlockIndex(((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift)
+        return BlockIndex(address & HIGH_HALF | ((address - self.prefix) & LOW_HALF) >> self._block_shift)
 
     def first_address(self, index: BlockIndex) -> Address:
         """Return the first address of block ``index``."""
-        return Address((self.prefix + (index << self._block_shift)) & 0xFFFFFFFF)
+        return Address(index & HIGH_HALF | (self.prefix + ((index & LOW_HALF) << self._block_shift)) & LOW_HALF)
+
+    def is_index(self, index: int) -> bool:
+        """Return whether a number is the index of any block, in the pool or not."""
+        return index >= 0 and index & LOW_HALF < self.index_limit
 
     def has_block(self, index: BlockIndex) -> bool:
         """Return whether address block ``index`` is in the pool."""
-        return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
+        return self.is_home(index) or (self.is_index(index) and self.first_address(index) in self)
 
     def is_home(self, index: BlockIndex) -> bool:
         """Return whether address block ``index`` is in the home prefix (``-N``)."""
-        return 0 <= index << self._block_shift < self._home_size
+        return 0 <= index < self._home_size >> self._block_shift
 
     def blocks_in(self, spans: Iterable[Span]) -> list[range]:
         """Return the indices of the blocks that the address ranges touch, ascending."""
@@ -123,6 +127,11 @@ class Pool:
     def spans(self) -> tuple[Span, ...]:
         """All address ranges of the pool, the home prefix (``-N``) first."""
         return ((self.prefix, self.broadcast), *self.more)
+
+    @property
+    def has_slots(self) -> bool:
+        """Whether the pool includes slots."""
+        return bool(self._firsts) and self._firsts[-1] > LOW_HALF
 
     @property
     def home_blocks(self) -> int:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, BlockIndex, NodeIdentity
+from .ipv6.binding import Binding6, read_binding
 
 
 @dataclass(slots=True, frozen=True)
@@ -115,8 +116,9 @@ class StoredReplicaSet:
 class StoredLease:
     """The durable record of one address.
 
-    ``address``: IPv4. ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16 bytes
-    of the BOOTP field. ``state``: ``"leased"``; ``"kept"`` (over here, but not yet at all replicas); ``"declined"``;
+    ``address``: IPv4, or a slot. ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16
+    bytes of the BOOTP field.
+    ``state``: ``"leased"``; ``"kept"`` (over here, but not yet at all replicas); ``"declined"``;
     ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
     ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
     it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.
@@ -147,6 +149,11 @@ class StoredLease:
     relay_info: bytes
     fqdn_flags: int
     released_at: float | None
+
+    @property
+    def binding6(self) -> Binding6:
+        """For a slot: the IPv6 address or prefix, the IA, and where its client is."""
+        return read_binding(self.identity, self.relay_info)
 
     def latest_end(self, now: float) -> float:
         """Return the latest possible end of this lease, including unpersisted renewals up to ``now``."""

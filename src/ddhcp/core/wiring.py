@@ -45,6 +45,7 @@ from .clients.handlers.release_decline import ReleaseDeclineHandler
 from .clients.handlers.remote_request import RemoteRequests
 from .clients.handlers.request import RequestHandler
 from .clients.replies import ReplySender
+from .clients.replies4 import Replies4
 from .clients.served_links import ServedLinks
 from .clients.server import Server
 from .clients.subnets.client_policy import PolicyResolver
@@ -91,6 +92,7 @@ from .replication.sync_receiver import SyncReceiver
 from .roaming.address_borrowing import AddressBorrowing
 from .roaming.client_directory import ClientDirectory
 from .roaming.lease_lookup import Lookup
+from .roaming.outcomes import ClientLocated, RenewalAnswered
 from .roaming.release_forwarding import ReleaseForwarding
 from .roaming.remote_renewals import RemoteRenewals
 from .roaming.request_forwarding import Forwarding
@@ -99,14 +101,12 @@ from .state.component import State
 from .state.internal_events import (
     AddressesFree,
     BlockSettled,
-    ClientLocated,
     Continuation,
     IdentitySettled,
     LinksChanged,
     OtherServerChosen,
     PeerChanged,
     RecordsStored,
-    RenewalAnswered,
     ScopesRenumbered,
     UnknownLeasesExpired,
 )
@@ -217,14 +217,14 @@ class Components(State):
         release_forwarding = self.release_forwarding = ReleaseForwarding(self, relayed, termination, forwarding)
 
         # clients: classification and subnet selection, replies
-        exchanges = Exchanges(self, orphans, policies)
-        replies = ReplySender(self)
+        exchanges = Exchanges(self, orphans)
+        replies, replies4 = ReplySender(self), Replies4(self, policies)
 
         # clients: admission
         rate_limits = RateLimits(self)
         self.relays = RelayFilter(self, policies)
         self.load_balancer = LoadBalancer(self, self.address_space, policies)
-        admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies)
+        admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies4)
 
         # clients: conflict detection
         probed, duplicate_ids = ProbedAddresses(self, probes, termination), DuplicateClientIds(self, probes)
@@ -234,7 +234,7 @@ class Components(State):
         search = AddressSearch(self, granting, termination, conflicts)
         allocator = Allocator(self, authority, unclaimed, claimer, eligibility, conflicts, search)
         committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies)
-        self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges, replies)
+        self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, unclaimed, claimer, lookup, offers)
         moves = ReservationMoves(self, claimer, lookup, allocator, conflicts, replies)
@@ -244,19 +244,20 @@ class Components(State):
         discovers = self._discovers = DiscoverHandler(
             self, lookup, exchanges, allocator, conflicts, offers, reserved, wishes
         )
-        ack_nak = self._ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
+        ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)
         requests = self.requests = RequestHandler(
             self, authority, unclaimed, eligibility, exchanges, moves, ack_nak, remote
         )
         release_decline = self._release_decline = ReleaseDeclineHandler(
-            self, authority, termination, release_forwarding, policies, allocator, replies
+            self, authority, termination, release_forwarding, allocator
         )
-        queries = LeaseQueryHandler(self, authority, policies, replies)
+        queries = LeaseQueryHandler(self, authority, policies, replies4)
         self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
-            self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies
-        )
+            self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies,
+            replies4,
+        )  # fmt: skip
 
         self.dhcp6: Server6 | None = None
 
@@ -285,7 +286,7 @@ class Components(State):
 
             self.dhcp6 = make_server(
                 self, self.subnet_exchange, self.authority, self.address_space, self.load_balancer, self.admission,
-                self._discovers, self.requests, self._ack_nak, self._release_decline, self._granting, self.termination,
+                self._discovers, self.requests, self._release_decline, self._granting, self.termination,
             )  # fmt: skip
             self._while_running.add(self.dhcp6)
         return self.dhcp6

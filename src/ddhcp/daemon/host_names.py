@@ -6,7 +6,6 @@ from operator import attrgetter
 
 from ..core.clients.classification.reservations import ReservationIndex
 from ..core.host_table import HostTable
-from ..core.ipv6.binding import read_binding
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
 from ..dhcp import Message
@@ -44,7 +43,7 @@ class HostNames:
         return host.hostname if host is not None else b""
 
     def _configured6(self, hosts: ReservationIndex, lease: StoredLease) -> bytes:
-        binding = read_binding(lease.identity, lease.relay_info)
+        binding = lease.binding6
         if (host := self._by_address6.get(binding.address)) is not None and not binding.is_prefix:
             is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
             if is_listed or not binding.mac or host.ports or host.hostnames:  # else it had the address before the host

@@ -293,7 +293,7 @@ def _make_loop(
     return Loop(
         node,
         log,
-        SqliteStore(store, config.pool) if store is not None else MemoryStore(),
+        SqliteStore(store, config.pool.including(config.policy.slot_spans())) if store is not None else MemoryStore(),
         server_interface=_server_interface(settings),
         client_interfaces=settings[schema.CLIENT_INTERFACES],
         hooks=Hooks(hook, log, settings[schema.HOOK_EVENTS]),

@@ -52,7 +52,7 @@ def import_leases(
         (_row(lease, config, *_state(lease, now, to_boot)) for lease in leases),
         (_row6(lease, config, *_state(lease, now, to_boot)) for lease in leases6),
     )
-    store = SqliteStore(path, config.pool)
+    store = SqliteStore(path, config.pool.including(config.policy.slot_spans()))
     try:
         known = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
         effects: list[StoreEffect] = []

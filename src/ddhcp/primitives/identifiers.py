@@ -7,13 +7,18 @@ from __future__ import annotations
 
 from typing import Final, NewType
 
-# An IPv4 address, or the 32-bit slot that stands for an IPv6 address or prefix (``core/ipv6/slots.py``). Arithmetic
+# An IPv4 address, or the slot that stands for an IPv6 address or prefix (``core/ipv6/slots.py``). Arithmetic
 # yields a plain int, and so the bounds of ranges, masks and 128-bit IPv6 addresses are plain too.
 Address = NewType("Address", int)
 BlockIndex = NewType("BlockIndex", int)  # a block's offset from the home prefix, in blocks
 ScopeNumber = NewType("ScopeNumber", int)  # a subnet, or a class's part of it, in this node's address plan
 # Who a node is, in 16 bytes. Where it is now (its locator), its 8-byte node id and a client's chaddr are plain bytes.
 NodeIdentity = NewType("NodeIdentity", bytes)
+
+# An IPv4 address has only a low half. A slot and the index of its block have the same high half.
+LOW_HALF: Final = 0xFFFFFFFF
+HIGH_HALF: Final = ~0xFFFFFFFF
+MAX_SLOT: Final = (1 << 62) - 1  # compiled code keeps numbers up to this in a machine word
 
 NO_ADDRESS: Final = Address(0)  # 0.0.0.0, where a field may hold an address
 HOME_SCOPE: Final = ScopeNumber(0)  # what the subnets leave of the home prefix

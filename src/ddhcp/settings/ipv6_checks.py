@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from ipaddress import IPv6Network
 from typing import NamedTuple
 
-from ..core.definitions.slot_plan import SlotPlan
-from ..core.ipv6.prefix import ANY_LINK, BITS, Prefix, Range6
-from ..core.ipv6.slots import slot_of
+from ..core.definitions.slot_plan import Run, SlotPlan
+from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
 from ..core.policy import Policy
+from ..primitives.identifiers import Address
 from . import dhcp
 from .addresses6 import FOLLOWED
 from .setting import Entry, Ipv6Problem, Problem, Settings
@@ -60,7 +60,7 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     ]  # fmt: skip
     if not in_ipv6:
         problems += [Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes]
-    return problems or list(_sharing_slots([*addresses, *prefixes]))
+    return problems or list(_colliding(plan, [*subnets, *pools, *placed, *prefixes]))
 
 
 def _followers(entries: list[Entry]) -> Iterator[Problem]:
@@ -144,11 +144,15 @@ def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], p
             yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
 
 
-def _sharing_slots(reserved: Iterable[_Span]) -> Iterator[Problem]:
-    taken: dict[int, _Span] = {}
-    for span in sorted(reserved, key=lambda each: each.place):
-        length = BITS - (span.last - span.first).bit_length()
-        other = taken.setdefault(slot_of(span.first, length), span)
-        if other is not span:
-            reason = f"{span.text} happens to need the same place in the lease table as {other.text} of {_owner(other)}"
-            yield Ipv6Problem(f"{reason}; choose another {'address' if length == BITS else 'prefix'}", span.place)
+def _colliding(plan: SlotPlan, spans: list[_Span]) -> Iterator[Problem]:
+    """Name the pools or reservations that need the same slots."""
+    for runs in plan.collisions[:1]:
+        earlier, later = sorted((_source_of(run, spans) for run in runs), key=lambda each: each.place)
+        reason = f"{later.text} happens to need the same places in the lease table as {earlier.text} of"
+        yield Ipv6Problem(f"{reason} {_owner(earlier)}; choose other addresses for one of them", later.place)
+
+
+def _source_of(run: Run, spans: list[_Span]) -> _Span:
+    """Return the smallest of the spans that contain a whole run."""
+    first, last = run.address_at(Address(run.first)), run.address_at(Address(run.last))
+    return min((x for x in spans if x.first <= first and last <= x.last), key=lambda x: x.last - x.first)

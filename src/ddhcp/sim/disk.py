@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from ..core import effects as f
 from ..core.events import Start
-from ..core.ipv6.binding import read_binding
 from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 from .addresses import is_ipv6, leasable, table_key
 from .topology import duid_of
@@ -53,7 +52,7 @@ class Disk:
         """Return whether an address is stored as leased to this hardware address."""
         lease = self.leases.get(table_key(address))
         if lease is not None and is_ipv6(address):
-            binding = read_binding(lease.identity, lease.relay_info)
+            binding = lease.binding6
             is_same = (leasable(binding.address, binding.length), binding.duid) == (address, duid_of(chaddr))
             return is_same and lease.state == "leased"
         return lease is not None and lease.chaddr == chaddr and lease.state == "leased"

@@ -27,12 +27,14 @@ from ..swarm import (
     decode,
     read_extension,
 )
-from .addresses import as_text, table_key
+from ..swarm.constants import WIDE
+from .addresses import as_text, is_ipv6, table_key
 from .engine import Engine
 from .setup import Setup
 from .trace import Sink, Trace, describe
 
 _CLAIM = struct.Struct("!IHB")
+_INDEX = struct.Struct("!I")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
 MAX_VIOLATIONS = 20  # recorded per invariant and run
 _HISTORY = 12  # claims kept per block for violation reports
@@ -140,7 +142,7 @@ class Observer:
     def swarm_sent(self, number: int, data: bytes, receiver: bytes | None, rate: float) -> None:
         """Record a unicast, or a multicast if ``receiver`` is None. ``rate`` is the sender's clock rate."""
         self.trace.add(number, data)
-        command = data[14] if len(data) > 14 else 0
+        command = _command_of(data)
         name = _COMMAND_NAMES.get(command) or f"EXTENSION-{command}"
         self.sent[name] = self.sent.get(name, 0) + 1
         if self.trace.is_text:
@@ -157,12 +159,12 @@ class Observer:
         elif command == INQUIRE:
             for callback in self.on_inquire:
                 callback(number, _read_indices(data))
-        elif command == LEASEACK and len(data) == HEADER_SIZE + 28:
+        elif command == LEASEACK and len(data) - 4 * (data[14] > WIDE) == HEADER_SIZE + 28:
             self._lease_ack(number, data)
 
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
-        if data[8:14] == self._swarm and data[14] == UPDATECLAIM:
+        if data[8:14] == self._swarm and _command_of(data) == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
@@ -184,7 +186,7 @@ class Observer:
     def _lease_ack(self, number: int, data: bytes) -> None:
         xid, lease_s, chaddr = _LEASE_TAIL.unpack_from(data, HEADER_SIZE + 4)
         self._granters[xid, chaddr] = number
-        field = data[HEADER_SIZE : HEADER_SIZE + 4]
+        field = data[HEADER_SIZE : HEADER_SIZE + 4] + data[HEADER_SIZE + 28 :][::-1]
         pool = self.setup.pool
         for order in ("little", "big"):
             address = Address(int.from_bytes(field, "little" if order == "little" else "big"))
@@ -212,7 +214,10 @@ class Observer:
         ``known_as``: the client's hardware address between nodes, if that is not the one in the reply.
         """
         self.trace.add(
-            number, message.chaddr + table_key(message.yiaddr).to_bytes(4, "big") + bytes((message.message_type,))
+            number,
+            message.chaddr
+            + table_key(message.yiaddr).to_bytes(8 if is_ipv6(message.yiaddr) else 4, "big")
+            + bytes((message.message_type,)),
         )
         granter = number
         kind = message.message_type
@@ -259,15 +264,26 @@ class Observer:
         return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in record.history]
 
 
+def _command_of(data: bytes) -> int:
+    """Return a datagram's command, of whichever width."""
+    return data[14] % WIDE if len(data) > 14 else 0
+
+
+def _read_entries(data: bytes, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
+    """Yield the entries of a datagram, each beginning with a block index. The datagram may be truncated."""
+    body, high_halves = data[HEADER_SIZE:], b""
+    if data[14] > WIDE:
+        body, high_halves = body[: data[15] * layout.size], body[data[15] * layout.size :]
+    for at, (index, *rest) in enumerate(layout.iter_unpack(body[: len(body) - len(body) % layout.size])):
+        yield int.from_bytes(high_halves[4 * at : 4 * at + 4], "big") << 32 | index, *rest
+
+
 def _read_claims(data: bytes) -> Iterator[tuple[int, int]]:
-    body = data[HEADER_SIZE:]
-    for index, timeout_s, _ in _CLAIM.iter_unpack(body[: len(body) // 7 * 7]):
-        yield index, timeout_s
+    return ((entry[0], entry[1]) for entry in _read_entries(data, _CLAIM))
 
 
 def _read_indices(data: bytes) -> list[int]:
-    body = data[HEADER_SIZE:]
-    return [index for (index,) in struct.iter_unpack("!I", body[: len(body) // 4 * 4])]
+    return [entry[0] for entry in _read_entries(data, _INDEX)]
 
 
 def client_number(chaddr: bytes) -> int:

@@ -18,7 +18,7 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
-from ..primitives.identifiers import NodeIdentity
+from ..primitives.identifiers import MAX_SLOT, NodeIdentity
 from .lease_rows import read_leases
 from .pool_change import BlockKeys
 
@@ -29,13 +29,13 @@ _VALID_CLOCK = """
 select boot_id, wall_minus_boot from clock
 where typeof(boot_id) = 'text' and typeof(wall_minus_boot) = 'real' and abs(wall_minus_boot) < 1e11
 """
-_VALID_BLOCKS = """
+_VALID_BLOCKS = f"""
 select first_address, promised_until from block
-where first_address between 0 and 4294967295 and typeof(promised_until) = 'real' and abs(promised_until) < 1e11
+where first_address between 0 and {MAX_SLOT} and typeof(promised_until) = 'real' and abs(promised_until) < 1e11
 """
-_VALID_CLAIMS = """
+_VALID_CLAIMS = f"""
 select first_address, owner_id, owner, closed_until from claim
-where first_address between 0 and 4294967295
+where first_address between 0 and {MAX_SLOT}
     and typeof(owner_id) = 'blob' and length(owner_id) = 8
     and typeof(owner) = 'blob' and length(owner) = 16
     and typeof(closed_until) = 'real' and abs(closed_until) < 1e11
@@ -79,7 +79,7 @@ order by first_address, position
 # A set with a damaged member is skipped whole: otherwise addresses would be reused without that member's agreement.
 _VALID_REPLICA_SETS = f"""
 select first_address, epoch, founder from replica_set
-where first_address between 0 and 4294967295 and typeof(epoch) = 'integer' and epoch between 0 and 4294967295
+where first_address between 0 and {MAX_SLOT} and typeof(epoch) = 'integer' and epoch between 0 and 4294967295
     and typeof(founder) = 'blob' and length(founder) in (0, 16)
     and first_address not in (select first_address from replica_member where not ({_IS_VALID_MEMBER}))
 """

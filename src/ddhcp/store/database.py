@@ -23,7 +23,8 @@ from ..system.clock import boot_id, boot_time, wall_minus_boot
 from .changes import Changes, insert_leases
 from .contents import StoreContents, read_clock, read_contents
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
-from .schema import APPLICATION_ID, MIGRATIONS
+from .schema import APPLICATION_ID, MIGRATIONS, WIDE_SLOTS_SINCE
+from .wide_slots import widen_slots
 
 EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; an earlier wall clock has not been set since boot
 MAX_CLOCK_ERROR_S = 1.0  # smaller wall-clock steps are ignored
@@ -100,7 +101,7 @@ class SqliteStore:
     """An exclusively locked database file. Raises :class:`StartError` if it is unusable.
 
     A corrupt file is renamed, never deleted, and replaced by an empty one. After a failed commit the file is reopened,
-    to find a remounted disk. ``pool``: the configured pool; by default the one recorded in the file.
+    to find a remounted disk. ``pool``: the configured pool with its slots; by default the one recorded in the file.
     """
 
     is_durable = True
@@ -224,7 +225,7 @@ class SqliteStore:
     def _open(self, pool: Pool | None) -> None:
         written_at = self._written_at()
         with _detect_corruption():
-            self._connect()
+            self._connect(pool)
             db = self._connection()
             if db.execute("pragma quick_check(1)").fetchone() != ("ok",):
                 raise _CorruptError("integrity check failed")
@@ -247,7 +248,7 @@ class SqliteStore:
                 times.append(path.stat().st_mtime)
         return max(times, default=None)
 
-    def _connect(self) -> bool:
+    def _connect(self, pool: Pool | None = None) -> bool:
         """Open and migrate the database; return whether it is new."""
         # Create the file with our mode, which SQLite copies to its side files.
         os.close(os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE))
@@ -256,7 +257,7 @@ class SqliteStore:
             db.execute("pragma journal_mode = wal")
             db.execute("pragma synchronous = full")
             db.execute(f"pragma journal_size_limit = {_MAX_WAL_BYTES}")
-            is_new = self._migrate(db)
+            is_new = self._migrate(db, pool)
             if is_new and self._pool is not None:
                 save_pool(db, self._pool)
         except BaseException:
@@ -310,7 +311,7 @@ class SqliteStore:
                 Path(f"{self.path}{suffix}").rename(f"{aside}{suffix}")
         return aside
 
-    def _migrate(self, db: sqlite3.Connection) -> bool:
+    def _migrate(self, db: sqlite3.Connection, pool: Pool | None) -> bool:
         """Bring the database schema up to date; True if there was none."""
         (version,) = db.execute("pragma user_version").fetchone()
         (application,) = db.execute("pragma application_id").fetchone()
@@ -325,8 +326,11 @@ class SqliteStore:
             return False
         steps = "".join(MIGRATIONS[version:])
         db.executescript(
-            f"begin; {steps} pragma application_id = {APPLICATION_ID}; pragma user_version = {len(MIGRATIONS)}; commit;"
+            f"begin; {steps} pragma application_id = {APPLICATION_ID}; pragma user_version = {len(MIGRATIONS)};"
         )
+        if 0 < version < WIDE_SLOTS_SINCE:
+            widen_slots(db, pool)
+        db.execute("commit")
         return bool(version == 0)
 
     # --- time -----------------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from ..core.effects import SavePast
-from ..core.ipv6.holder import DUID_AT, MAC_SIZE, around, holds, read_holder
+from ..core.ipv6.holder import DUID_AT, MAC_SIZE, around
 from ..core.ipv6.prefix import Prefix
 from ..core.ipv6.slots import slot_of
 from ..core.pool import FIRST_SLOT
@@ -142,8 +142,6 @@ def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MA
         condition, values = _condition(query.subject)
         for fields in db.execute(_SELECT.format(condition), (*values, query.until)):
             row = HistoryRow(*fields)
-            if isinstance(query.subject, Prefix) and not holds(read_holder(row.mac), query.subject):
-                continue  # it only shares a slot
             earlier += not query.matches(row)
             if earlier <= EARLIER_ROWS or query.matches(row):
                 found.append(row)

@@ -6,6 +6,7 @@ import sqlite3
 from typing import Any, Final
 
 from ..core.records import StoredLease
+from ..primitives.identifiers import MAX_SLOT
 
 # Rows are validated here, since doing it in SQL would double the load time. The common state "leased" is selected as 0,
 # which is cheaper to construct than a string.
@@ -76,7 +77,7 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         or len(relay_info) > _MAX_TEXT_BYTES
         or not isinstance(fqdn_flags, int)
         or not -1 <= fqdn_flags <= _MAX_UINT8
-        or not 0 <= address <= _MAX_UINT32  # a rowid is always an integer
+        or not 0 <= address <= MAX_SLOT  # a rowid is always an integer
     ):
         return None
     return StoredLease(

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ..console.errors import StartError
-from ..core.pool import Pool
+from ..core.pool import FIRST_SLOT, Pool
 from ..settings import Settings, load, schema
 
 SYSTEM_STORES = Path("/var/lib/ddhcp")
@@ -59,13 +59,13 @@ def stored_pool(path: Path) -> Pool | None:
 
 
 def leased_span(path: Path) -> tuple[int, ...]:
-    """Return the lowest and the highest address with a lease in the database; nothing if it has none or on failure."""
+    """Return the lowest and highest leased IPv4 address in the database; nothing if it has none or on failure."""
     try:
         with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
-            span = db.execute("select min(address), max(address) from lease").fetchone()
+            span = db.execute(f"select min(address), max(address) from lease where address < {FIRST_SLOT}").fetchone()
     except sqlite3.Error:
         return ()
-    return tuple(each for each in span if isinstance(each, int) and 0 <= each <= 0xFFFFFFFF)
+    return tuple(each for each in span if isinstance(each, int) and each >= 0)
 
 
 def service_store(name: str) -> Path:

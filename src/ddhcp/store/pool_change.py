@@ -13,13 +13,12 @@ from itertools import islice
 from typing import Final
 
 from ..core.pool import Pool, PoolError
-from ..primitives.identifiers import BlockIndex
+from ..primitives.identifiers import HIGH_HALF, LOW_HALF, BlockIndex
 
 PoolRow = tuple[int, int, int]  # home prefix, prefix length, block size
 MAX_CLOSED: Final = 65536  # the core persists no more claims of other nodes than this
 _UNKNOWN_OWNER: Final = (bytes(8), bytes(16))
-_BLOCK_TABLES: Final = ("block", "claim", "replica_set", "replica_member")
-_MAX_ADDRESS: Final = 0xFFFFFFFF
+BLOCK_TABLES: Final = ("block", "claim", "replica_set", "replica_member")
 
 
 class BlockKeys:
@@ -30,11 +29,11 @@ class BlockKeys:
 
     def key(self, index: int) -> int:
         """Return the first address of block ``index``."""
-        return (self._prefix + index * self._size) & _MAX_ADDRESS
+        return index & HIGH_HALF | (self._prefix + index * self._size) & LOW_HALF
 
     def index(self, key: int) -> BlockIndex:
         """Return the index of the block that starts at address ``key``."""
-        return BlockIndex(((key - self._prefix) & _MAX_ADDRESS) // self._size)
+        return BlockIndex(key & HIGH_HALF | ((key - self._prefix) & LOW_HALF) // self._size)
 
 
 @dataclass(slots=True)
@@ -80,7 +79,7 @@ def migrate_to_pool(db: sqlite3.Connection, pool: Pool) -> None:
 
 def _key_by_address(db: sqlite3.Connection, pool: Pool) -> None:
     # No key collides on the way: home indices are below 2^24, and host addresses are not.
-    for table in _BLOCK_TABLES:
+    for table in BLOCK_TABLES:
         db.execute(
             f"update or replace {table} set first_address = ? + first_address * ? where first_address between 0 and ?",
             (pool.prefix, pool.block_size, pool.home_blocks - 1),
@@ -104,7 +103,7 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
             closed[key] = (*part.owner, part.until)
         elif key not in blocks:
             closed[key] = (*_UNKNOWN_OWNER, max(part.until, closed[key][2]) if key in closed else part.until)
-    for table in _BLOCK_TABLES:
+    for table in BLOCK_TABLES:
         db.execute(f"delete from {table}")
     db.executemany("insert into block values (?, ?)", blocks.items())
     rows = ((key, *claim) for key, claim in islice(closed.items(), MAX_CLOSED))

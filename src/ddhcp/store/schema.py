@@ -89,4 +89,6 @@ MIGRATIONS = (
     alter table node add column alive_at real;
     alter table node add column has_resigned integer not null default 0;
     """,
+    "",  # the tables stay, and wide_slots.py rewrites their rows
 )
+WIDE_SLOTS_SINCE = 9

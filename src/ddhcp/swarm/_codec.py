@@ -7,11 +7,13 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
+from ..primitives.identifiers import LOW_HALF, BlockIndex
 from . import constants as c
 from ._errors import DecodeError
 from ._extension_codec import DECODE_CACHE_SIZE, write_extension
 from ._extensions import ExtensionMessage
 from ._messages import Claim, Extension, Header, Inquire, LeaseMessage, UpdateClaim
+from .wide import HALF_SIZE, join, split
 
 _HEADER: Final = struct.Struct("!8sIBBBB")
 _HEADER_TAIL: Final = struct.Struct("!BB")  # command, count
@@ -20,6 +22,7 @@ _CLAIM: Final = struct.Struct("!IHB")
 _INDEX_SIZE = 4
 _LEASE: Final = struct.Struct("!4sII16s")
 _LEASE_COMMANDS = (c.RENEWLEASE, c.LEASEACK, c.LEASENAK, c.RELEASE)
+_CLASSIC_COMMANDS: Final = (c.UPDATECLAIM, c.INQUIRE, c.RENEWLEASE, c.LEASEACK, c.LEASENAK, c.RELEASE)
 _MULTICAST_COMMANDS: Final = (c.UPDATECLAIM, c.INQUIRE, c.HELLO, c.LOCATE)
 
 Message = UpdateClaim | Inquire | LeaseMessage | Extension
@@ -44,6 +47,9 @@ class SwarmCodec:
         """Encode a claim announcement of up to ``MAX_CLAIMS_PER_PACKET`` (address block index, timeout in s) pairs."""
         if len(claims) > c.MAX_CLAIMS_PER_PACKET:
             raise ValueError(f"{len(claims)} claims do not fit into one packet ({c.MAX_CLAIMS_PER_PACKET})")
+        if claims and max(claims)[0] > LOW_HALF:
+            wide = UpdateClaim(tuple([Claim(BlockIndex(index), timeout_s) for index, timeout_s in claims]))
+            return self._wide(c.UPDATECLAIM, len(claims), wide)
         parts = [self._head, _HEADER_TAIL.pack(c.UPDATECLAIM, len(claims))]
         parts += [_CLAIM.pack(index, timeout_s, 0) for index, timeout_s in claims]
         return b"".join(parts)
@@ -52,15 +58,22 @@ class SwarmCodec:
         """Encode a claim inquiry (INQUIRE) for zero to ``MAX_INQUIRIES_PER_PACKET`` address blocks."""
         if len(indices) > c.MAX_INQUIRIES_PER_PACKET:
             raise ValueError(f"{len(indices)} inquiries do not fit into one packet ({c.MAX_INQUIRIES_PER_PACKET})")
+        if indices and max(indices) > LOW_HALF:
+            return self._wide(c.INQUIRE, len(indices), Inquire(tuple([BlockIndex(index) for index in indices])))
         return self._head + _HEADER_TAIL.pack(c.INQUIRE, len(indices)) + struct.pack(f"!{len(indices)}I", *indices)
 
     def lease_message(self, command: int, address_field: bytes, xid: int, lease_time_s: int, chaddr: bytes) -> bytes:
         """Encode a forwarded renewal or release, or the reply to a renewal, with count 0 as ddhcpd sends it."""
+        if len(address_field) > HALF_SIZE:
+            return self._wide(command, 0, LeaseMessage(command, address_field, xid, lease_time_s & 0xFFFFFFFF, chaddr))
         return (
             self._head
             + _HEADER_TAIL.pack(command, 0)
             + _LEASE.pack(address_field, xid, lease_time_s & 0xFFFFFFFF, chaddr)
         )
+
+    def _wide(self, command: int, count: int, message: Message) -> bytes:
+        return self._head + _HEADER_TAIL.pack(command + c.WIDE, count) + _encode_body(command + c.WIDE, message)
 
     def extension(self, command: int, payload: bytes, count: int = 0) -> bytes:
         """Encode a ddhcp-only peer command (32..51) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
@@ -97,16 +110,27 @@ def encode(header: Header, message: Message) -> bytes:
     head = _HEADER.pack(
         header.node_id, header.prefix, header.prefix_len, header.block_size, header.command, header.count
     )
+    return head + _encode_body(header.command, message)
+
+
+def without_high_halves(data: bytes) -> bytes:
+    """Return the classic form of a wide UPDATECLAIM or INQUIRE."""
+    return data[:14] + bytes((data[14] - c.WIDE,)) + data[15 : len(data) - HALF_SIZE * data[15]]
+
+
+def _encode_body(command: int, message: Message) -> bytes:
+    if command - c.WIDE in _CLASSIC_COMMANDS:
+        narrow, high_halves = split(message)
+        return _encode_body(command - c.WIDE, narrow) + high_halves
     match message:
         case UpdateClaim(claims):
-            return head + b"".join(_CLAIM.pack(claim.index, claim.timeout_s, claim.reserved) for claim in claims)
+            return b"".join(_CLAIM.pack(claim.index, claim.timeout_s, claim.reserved) for claim in claims)
         case Inquire(indices):
-            return head + struct.pack(f"!{len(indices)}I", *indices)
+            return struct.pack(f"!{len(indices)}I", *indices)
         case LeaseMessage():
-            body = _LEASE.pack(message.address_field, message.xid, message.lease_time_s, message.chaddr)
-            return head + body
+            return _LEASE.pack(message.address_field, message.xid, message.lease_time_s, message.chaddr)
         case Extension():
-            return head + message.payload
+            return message.payload
 
 
 def _check_size(data: bytes) -> None:
@@ -129,6 +153,10 @@ def _decode_body(command: int, count: int, body: bytes) -> Message:
         return LeaseMessage(command, *_LEASE.unpack(body))
     if c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
         return Extension(command, count, body)
+    if command - c.WIDE in _CLASSIC_COMMANDS:
+        end = max(0, len(body) - HALF_SIZE * (1 if command - c.WIDE in _LEASE_COMMANDS else count))
+        wide: Message = join(_decode_body(command - c.WIDE, count, body[:end]), body[end:])
+        return wide
     raise DecodeError("unknown-command")
 
 

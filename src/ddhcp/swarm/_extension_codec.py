@@ -60,6 +60,7 @@ from .identity import (
     write_roster,
 )
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
+from .wide import join, split
 
 DECODE_CACHE_SIZE: Final = 64  # cached multicast messages, of at most 1.4 kB each
 _ADDRESS_SIZE = 16
@@ -68,10 +69,11 @@ _ADDRESS_SIZE = 16
 _SOFTWARE, _IDENTITY = 1, 3
 _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(6, 12)
 
-_BLOCK_SECTION = 32
+_BLOCK_SECTION, _HIGH_HALVES = 32, 33
 _NAME, _MEMO, _WANTED, _SUBNETS = 13, 14, 15, 16
 
 # Flags, by command.
+_IS_WIDE: Final = 128  # any
 _WANTS_ANSWER = 1  # HELLO
 _IS_LEAVING = 2  # HELLO
 _OWNS_NOTHING = 4  # HELLO
@@ -100,7 +102,13 @@ _SERVED_LINK: Final = struct.Struct("!IB8s")
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
     """Encode a peer message as ``(command, count, payload)``. Raises ValueError or struct.error if it does not fit."""
-    command, flags, fixed, fields = _WRITERS[type(message)](message)
+    write = _WRITERS[type(message)]
+    try:
+        command, flags, fixed, fields = write(message)
+    except struct.error:  # a slot does not fit into its field
+        narrow, high_halves = split(message)
+        command, flags, fixed, fields = write(narrow)
+        flags, fields = flags | _IS_WIDE, [*fields, (_HIGH_HALVES, high_halves)]
     parts = [_HEAD.pack(VERSION, flags), fixed]
     count = 0
     for kind, value in fields:
@@ -139,9 +147,12 @@ def _read(command: int, count: int, payload: bytes) -> ExtensionMessage:
         raise DecodeError("extension-too-short")
     fields = read_fields(payload, start, count)
     try:
-        return read(flags, layout.unpack_from(payload, _HEAD.size), fields)
+        message = read(flags, layout.unpack_from(payload, _HEAD.size), fields)
     except (struct.error, IndexError):
         raise DecodeError("extension-malformed") from None
+    if flags & _IS_WIDE:
+        message = join(message, one_field(fields, _HIGH_HALVES))
+    return message
 
 
 def client_size(client: WantedClient) -> int:

@@ -50,8 +50,9 @@ class Inquire:
 class LeaseMessage:
     """A forwarded renewal (RENEWLEASE), its reply (LEASEACK, LEASENAK) or a RELEASE, according to ``command``.
 
-    ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. ``xid`` and ``chaddr``
-    (16 bytes) come from the client's message. Classic (ddhcpd) nodes send a ``lease_time_s`` of 0.
+    ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. A slot has 8,
+    little-endian. ``xid`` and ``chaddr`` (16 bytes) come from the client's message.
+    Classic (ddhcpd) nodes send a ``lease_time_s`` of 0.
     """
 
     command: int

@@ -9,7 +9,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
-from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, NodeIdentity
+from ..primitives.identifiers import LOW_HALF, NO_ADDRESS, NO_PEER, Address, NodeIdentity
 from ._errors import DecodeError
 
 MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
@@ -128,7 +128,7 @@ class BlockSection:
 
     def head_size(self) -> int:
         """Return the encoded size in bytes of an address block's replication section, without its lease records."""
-        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members)
+        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members) + 4 * (self.first > LOW_HALF)
 
 
 @dataclass(slots=True)

@@ -259,6 +259,31 @@ def test_a_partner_of_release_0_3_keeps_replicating_ipv4(tmp_path):
     assert lan.renew(clients) == {LEASE_S}
 
 
+def with_pool(network, pool, length):
+    return Subnet6(prefix(network), prefix_pools=(PrefixPool(prefix(pool), length),))
+
+
+def test_an_added_pool_takes_nothing_from_the_clients_of_another():
+    """The slots of these two pools have nearly the same low halves."""
+    town = with_pool("2001:db8:1::/64", "2001:db8:ab00::/40", 56)
+    lan = Lan6(policy=Policy(subnets6=(town,)))
+    held = booted(lan, 20)
+    lan.edit(subnets6=(town, with_pool("2001:db8:a:79::/64", "2001:db8:2400::/40", 56)))
+    assert {client: client.renew() for client in held} == held
+
+
+def test_no_prefix_of_a_new_length_lies_in_one_that_is_still_held():
+    """The slots of the /56s have low halves that the addresses of the second subnet have too."""
+    other = Subnet6(prefix("2001:db8:a:9::/64"))
+    for pool in ("2001:db8:2e00::/52", "2001:db8:2d00::/52"):
+        lan = Lan6(policy=Policy(subnets6=(with_pool("2001:db8:1::/64", pool, 56), other)))
+        old = booted(lan, 12, kinds=[PD])
+        lan.edit(subnets6=(with_pool("2001:db8:1::/64", pool, 60), other))
+        new = booted(lan, 20, kinds=[PD])
+        assert [prefix(text).length for (text,) in (*old.values(), *new.values())] == [56] * 12 + [60] * 20
+        assert_disjoint([*old, *new])
+
+
 def test_a_client_that_loses_its_prefix_in_a_full_pool_asks_again_soon():
     def subnet(length):
         return replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:1000::/55"), length),))

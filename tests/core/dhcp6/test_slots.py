@@ -10,7 +10,6 @@ from ddhcp.core.ipv6.binding import client_fields, leased_field, read_binding
 from ddhcp.core.ipv6.prefix import Prefix, address_text
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
-from ddhcp.core.pool import FIRST_SLOT
 from support.dhcp6 import SUBNET, address, addresses, prefix
 
 
@@ -28,19 +27,22 @@ def test_addresses_are_written_as_the_standard_library_does():
         assert address_text(value) == str(ipaddress.IPv6Address(value))
 
 
-def test_each_slot_of_many_subnets_stands_for_an_address_that_maps_back_to_it():
-    rng, subnets = random.Random(2), []
-    for number in range(1000):
+def test_4000_subnets_have_full_pools_whose_slots_map_back_to_their_addresses():
+    rng, subnets, expected = random.Random(2), [], [0]
+    for number in range(4000):
         network = prefix(f"2001:db8:{number + 1:x}::/64")
         ranges = (addresses(f"2001:db8:{number + 1:x}::100", f"2001:db8:{number + 1:x}::1ff"),) if number % 2 else ()
         pool = PrefixPool(Prefix(address("2001:db9::") + (number << 80), 48), rng.choice([56, 60, 64, 64]))
         subnets.append(Subnet6(network, ranges=ranges, prefix_pools=(pool,)))
+        expected.append(256 if ranges else 1 << 18)
+    expected += [1 << (each.prefix_pools[0].length - 48) for each in subnets]
     slots = Policy(subnets6=tuple(subnets)).slots
     for run in slots.runs:
         for slot in (run.first, run.last, rng.randint(run.first, run.last)):
-            assert FIRST_SLOT <= slot_of(*slots.leased_at(slot)) == slot < 1 << 32
-    sizes = [sum(last - first + 1 for first, last in spans) for spans in slots.dynamic[1:]]
-    assert min(sizes) >= 256 // 2, "coinciding slots leave no pool empty"
+            assert slot_of(*slots.leased_at(slot)) == slot
+    sizes = [sum(last - first + 1 for first, last in spans) for spans in slots.dynamic]
+    assert sizes == expected
+    assert not slots.collisions
 
 
 def test_default_addresses_are_far_apart_and_in_the_subnet():

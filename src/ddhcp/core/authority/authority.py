@@ -62,6 +62,9 @@ class Authority(Component):
         if standing is DEMOTED and context.is_muted:
             return states.LEFT_TO_PARTNER
 
+        # A member of version 0.4 takes the block for another pool's, and would lease its addresses again.
+        if self._narrow.is_left_to_them(index, now):
+            return states.RIVAL_CLAIM
         # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
         if block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED):

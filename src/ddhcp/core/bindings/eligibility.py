@@ -14,12 +14,13 @@ from ..authority.authority import Authority
 from ..authority.standing import Standing
 from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
-from ..policy import Probe, Reservation
+from ..policy import Probe
 from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
 from ..state.component import Component, State
-from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, is_taken, is_used_by
+from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken, is_used_by
 from ..state.leases import SHORTEST_GRANT_S
+from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
 
@@ -94,32 +95,6 @@ class Probes(Protocol):
         self, address: Address, scope: ScopeNumber, now: float, then: Callable[[float], None], client: bytes
     ) -> None:
         """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
-
-
-class Applicant:
-    """A client that wants an address."""
-
-    __slots__ = ("chaddr", "key", "lease_s", "peer", "reservation", "scope")
-
-    def __init__(
-        self,
-        key: bytes,
-        chaddr: bytes,
-        scope: ScopeNumber,
-        reservation: Reservation | None,
-        lease_s: int,
-        peer: Peer | None,
-    ) -> None:
-        self.key = key  # its identity
-        self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
-        self.scope = scope  # the scope that serves it
-        self.reservation = reservation  # the one that it matches
-        self.lease_s = lease_s  # its default lease time
-        self.peer = peer  # the node that received its message, None for this one
-
-    def owns(self, lease: Lease | None) -> bool:
-        """Return whether ``lease``, in any state, is this client's."""
-        return lease is not None and belongs(lease, self.key, self.chaddr)
 
 
 class Eligibility(Component):

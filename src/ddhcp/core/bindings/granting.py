@@ -5,8 +5,6 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...dhcp import Message
-from ...dhcp.constants import REQUEST
 from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.partners import Partners
@@ -19,6 +17,7 @@ from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
 from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
+from .client_request import ClientRequest
 from .lead_time import AckGate, Reply
 from .lease_time import LeaseTimes
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -69,8 +68,8 @@ class Granting(Component):
         self._leases.withdraw_offer(lease)
 
     def bind(
-        self, address: Address, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
-        at: NodeIdentity = SELF, relay_info: bytes = b"",
+        self, address: Address, key: bytes, chaddr: bytes, term_s: int, now: float,
+        request: ClientRequest | None = None, at: NodeIdentity = SELF, relay_info: bytes = b"",
     ) -> int:  # fmt: skip
         """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
 
@@ -110,8 +109,7 @@ class Granting(Component):
             granted_s = self._limit_to_lead_time(lease, granted_s, now)
         leases.extend(lease, promised_until)
         lease.renewed_at = lease.granted_at = now
-        hostname, fqdn = (b"", None) if request is None else (request.name, request.fqdn)
-        fqdn_flags = fqdn.effective_flags if fqdn is not None else -1
+        hostname, fqdn_flags = (b"", -1) if request is None else (request.name(), request.fqdn_flags())
         if address >= FIRST_SLOT and not (relay_info or lease.relay_info):  # a forwarded request does not carry it
             relay_info = leases.plan.leased_field(address)
         lease.describe(hostname or details[0], relay_info or details[1], fqdn_flags, term_s)
@@ -200,14 +198,14 @@ class Granting(Component):
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
-    def _leave(self, other: Lease, chosen: Address, request: Message | None, now: float) -> None:
+    def _leave(self, other: Lease, chosen: Address, request: ClientRequest | None, now: float) -> None:
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
         elif other.state is LEASED:
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
-            is_moved = request is not None and request.message_type == REQUEST and self._is_moved(other, chosen)
+            is_moved = request is not None and not request.is_discover and self._is_moved(other, chosen)
             self._termination.release(other.address, now, is_relayed=may_return and not is_moved)
 
     def _is_moved(self, other: Lease, chosen: Address) -> bool:

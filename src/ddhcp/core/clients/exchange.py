@@ -1,4 +1,4 @@
-"""Represent a client message in the pipeline, and suspend and resume its processing."""
+"""Represent a client's request in the pipeline, and suspend and resume its processing."""
 
 from __future__ import annotations
 
@@ -6,30 +6,38 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from ...dhcp import Message, binding_identity
-from ...primitives.identifiers import Address, BlockIndex
-from ..bindings.eligibility import Applicant
+from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
+from ..bindings.client_request import ClientRequest
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
-from .renewal_cache import CachedRenewal
-from .subnets.client_policy import ClientPolicy, PolicyResolver
+from ..state.lease import Lease
+from .subnets.client_policy import ClientPolicy
 
 _MAC_SIZE: Final = 6
 _NO_CHADDR: Final = bytes(16)
 MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
-class Exchange(Applicant):
-    """An admitted client message with its resolved policy.
+class Exchange(ClientRequest):
+    """An admitted request with its resolved policy. Its family's subclass turns the pipeline's answers into replies.
 
-    ``link``: the name of the receiving interface.
-    ``source``, ``is_unicast``: the datagram's source address and kind of destination.
-    ``relay_info``: its option 82, if that is trusted.
-    ``renewal``: its entry in the renewal cache, if it is a renewal.
+    ``link``: the name of the receiving interface. ``relay``: the DHCPv4 relay agent, or 0.
+    ``is_unicast``: it is addressed to this server alone. ``relay_info``: what a lease records of where the client is.
     ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
-    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay_info", "renewal", "request", "source")
+    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay", "relay_info")
+
+    def __init__(self, key: bytes, chaddr: bytes, xid: int, policy: ClientPolicy) -> None:
+        super().__init__(key, chaddr, policy.scope, policy.reservation, policy.lease_s, None)
+        self.xid = xid
+        self.policy = policy
+        self.link = policy.link.name
+        self.in_use = self.relay = NO_ADDRESS
+        self.requested = None
+        self.is_discover = self.is_selecting = self.is_unicast = False
+        self.relay_info = b""
+        self.live_leases_seen = 0
 
     @property
     def mac(self) -> bytes:
@@ -41,61 +49,69 @@ class Exchange(Applicant):
         """What tells the client's machine from others: its hardware address, or without one its identity."""
         return self.key if self.chaddr == _NO_CHADDR else self.chaddr
 
-    def __init__(
-        self,
-        request: Message,
-        policy: ClientPolicy,
-        key: bytes,
-        source: int = 0,
-        is_unicast: bool = False,
-        relay_info: bytes = b"",
-    ) -> None:
-        super().__init__(key, request.chaddr, policy.scope, policy.reservation, policy.lease_s, None)
-        self.request = request
-        self.policy = policy
-        self.link = policy.link.name
-        self.relay_info = relay_info
-        self.source = source
-        self.is_unicast = is_unicast
-        self.renewal: CachedRenewal | None = None
-        self.live_leases_seen = 0
+    # --- what only some requests say ----------------------------------------------------------------
 
+    def lease_time_s(self) -> int:
+        """Return the lease time that the policy gives this request."""
+        return self.policy.lease_s
 
-class Translation(Message):
-    """A request of a DHCPv6 client in the form of a DHCPv4 message. The pipeline answers it through these methods."""
+    def allows_rapid_commit(self) -> bool:
+        """Return whether the client takes an acknowledgement in place of an offer."""
+        return False
 
-    def exchange(self) -> Exchange | None:
-        """Return the request with its policy after a wait, or None if it is outdated."""
-        raise NotImplementedError
+    def prefers_ipv6_only(self) -> bool:
+        """Return whether the client can do without an IPv4 address (RFC 8925)."""
+        return False
 
-    def on_waiting(self) -> None:
-        """Note that no address is free."""
-        raise NotImplementedError
+    def repeats(self, lease: Lease) -> bool:
+        """Return whether a lease is known to hold this request's host name and relay information."""
+        return False
 
-    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
-        """Take the place of a DHCPOFFER."""
-        raise NotImplementedError
+    def finds_reservation(self) -> bool:
+        """Return whether the client is certain to get its reserved address once another one is refused."""
+        return True
 
-    def on_ack(self, address: Address, lease_s: int, now: float) -> None:
-        """Take the place of a DHCPACK."""
-        raise NotImplementedError
+    def relay_fields(self) -> dict[str, object]:
+        """Return the log fields for the request's relay agent, if they are not among the client's."""
+        return {}
 
-    def on_nak(self, address: Address, now: float) -> None:
-        """Take the place of a DHCPNAK."""
+    # --- by family ----------------------------------------------------------------------------------
+
+    def refreshed(self) -> Exchange | None:
+        """Return the request under the policy that applies after a wait, or None if it is outdated."""
         raise NotImplementedError
 
     def log_fields(self, address: Address) -> dict[str, object]:
-        """Describe the client, and the slot ``address`` unless that is 0."""
+        """Return the log fields for the client and an address, which may be 0."""
+        raise NotImplementedError
+
+    def on_waiting(self, is_new: bool) -> None:
+        """Note that no address is free. ``is_new``: the client was not waiting before."""
+        raise NotImplementedError
+
+    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
+        """Offer an address."""
+        raise NotImplementedError
+
+    def on_ack(self, address: Address, lease_s: int, is_rapid: bool, now: float) -> None:
+        """Acknowledge a lease. ``is_rapid``: in place of an offer."""
+        raise NotImplementedError
+
+    def on_nak(self, reason: str, text: bytes, now: float) -> None:
+        """Tell the client that it cannot have the address. ``text``: a message in place of that for ``reason``."""
+        raise NotImplementedError
+
+    def on_ignored(self, reason: str, address: Address, now: float) -> None:
+        """Count and log why the request gets no answer."""
         raise NotImplementedError
 
 
 class Exchanges(Component):
     """Resumes client requests that waited for a probe, a peer or a block, under the policy that applies by then."""
 
-    def __init__(self, state: State, orphans: Orphans, policies: PolicyResolver) -> None:
+    def __init__(self, state: State, orphans: Orphans) -> None:
         super().__init__(state)
         self._orphans = orphans
-        self._policies = policies
         self._awaiting: dict[BlockIndex, dict[bytes, Exchange]] = {}  # the latest message, by block and client
         self._awaiting_count = 0
 
@@ -119,39 +135,18 @@ class Exchanges(Component):
         """Remove and return the client requests that waited for address block ``index``."""
         waiting = self._awaiting.pop(index, {})
         self._awaiting_count -= len(waiting)
-        return [current for exchange in waiting.values() if (current := self.refreshed(exchange)) is not None]
-
-    def refreshed(self, exchange: Exchange) -> Exchange | None:
-        """Return a client request under the current policy, or None if its link or subnet is gone."""
-        if isinstance(exchange.request, Translation):
-            return exchange.request.exchange()
-        link = self._policies.links.get(exchange.link)
-        policy = self._policies.resolve(exchange.request, link, exchange.is_unicast) if link is not None else None
-        if policy is None:
-            return None
-        if policy is exchange.policy:
-            return exchange
-        relay_info = self._policies.trusted_relay_info(exchange.request)
-        return Exchange(exchange.request, policy, exchange.key, exchange.source, exchange.is_unicast, relay_info)
+        return [current for exchange in waiting.values() if (current := exchange.refreshed()) is not None]
 
     def continuation(self, exchange: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
         """Return a callback that resumes a client request at ``step``, unless its link is gone or the node stops."""
         return partial(self._continue, exchange, step)
 
     def _continue(self, exchange: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
-        current = None if self._context.stopping else self.refreshed(exchange)
+        current = None if self._context.stopping else exchange.refreshed()
         if current is not None:
             step(current, now)
 
-    def resumed(self, request: Message, link_name: str) -> Exchange | None:
-        """Rebuild the context of a client message that waited for a peer; None if its link or subnet is gone."""
-        if isinstance(request, Translation):
-            return request.exchange()
-        link = self._policies.links.get(link_name)
-        policy = self._policies.resolve(request, link) if link is not None else None
-        if policy is None:
-            return None
-        key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
-        # Only a unicast can have selected a subnet that a broadcast would not, and it must do so again after a wait.
-        is_unicast = link is not None and policy is not self._policies.resolve(request, link, False)
-        return Exchange(request, policy, key, 0, is_unicast, self._policies.trusted_relay_info(request))
+    def resumed(self, request: ClientRequest) -> Exchange | None:
+        """Return a request that waited for a peer under the current policy; None if it is outdated."""
+        assert isinstance(request, Exchange)
+        return request.refreshed()

@@ -1,60 +1,20 @@
-"""Build and send the replies to clients."""
+"""Record the answer to a client's request, and have the request's own family send it."""
 
 from __future__ import annotations
 
 import logging
-from collections import OrderedDict
-from collections.abc import Mapping
-from typing import Final
 
-from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option
-from ...dhcp import constants as c
-from ...primitives.identifiers import NO_ADDRESS, Address
-from ..effects import Log, RunHook, SendDhcp
-from ..formatting import dotted_or_none, mac_text
-from ..policy import INFINITE_LEASE_S, Broadcast
-from ..pool import dotted
+from ...primitives.identifiers import Address
 from ..state.component import Component, State
-from ..state.limits import RateLimiter, remember
-from .exchange import Exchange, Translation
-from .subnets.client_policy import ClientPolicy
-
-# T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
-TIMER_JITTER: Final = 0.05
-MAX_REMEMBERED: Final = 65536  # timers kept for lease queries, about 13 MB; those of other leases are derived
-# Enum attribute access is slow in Python 3.11.
-_ALWAYS: Final = Broadcast.ALWAYS
-_NEVER: Final = Broadcast.NEVER
-_NAK_TEXTS: Final = {  # option 56, by the reason that is logged
-    "another-reserved": b"another address is reserved for you",
-    "in-use": b"address in use",
-    "no-owner": b"address not known here",
-    "not-available": b"address not available",
-    "outside-ranges": b"address not in this network",
-    "owner-refused": b"refused by the owner of the address",
-    "reserved-for-another": b"address reserved for another client",
-    "too-many-identities": b"too many identities",
-    "wrong-network": b"address not in this network",
-}
-
-
-def server_id(request: Message, policy: ClientPolicy) -> int:
-    """Return the value of option 54: the relay's override (RFC 5107), else this server's identifier."""
-    if request.giaddr and c.OPT_RELAY_AGENT in request.options:
-        return request.server_identifier_override or policy.server_id
-    return policy.server_id
+from ..state.limits import RateLimiter
+from .exchange import Exchange
 
 
 class ReplySender(Component):
-    """Builds and emits OFFER, ACK and NAK messages, and records dropped requests.
-
-    ``timers``: by address, the time of the latest ACK with its T1 and T2, while lease queries are enabled.
-    """
+    """The last stage of the pipeline: an offer, an acknowledgement or a refusal."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._random = self._context.rng.random
-        self.timers: OrderedDict[int, tuple[float, int, int]] = OrderedDict()
         self.configure()
 
     def configure(self) -> None:
@@ -63,227 +23,24 @@ class ReplySender(Component):
         self._nak_rate = RateLimiter(limits.nak_per_s, limits.nak_burst, limits.total_nak_per_s, limits.total_nak_burst)
 
     def offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
-        """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
+        """Offer an address. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
-        if isinstance(exchange.request, Translation):
-            exchange.request.on_offer(address, lease_s, now)
-            return
-        self._context.tally.offers += 1
-        self._lease(exchange, c.OFFER, address, lease_s, now)
+        exchange.on_offer(address, lease_s, now)
 
     def ack(self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
-        """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
+        """Acknowledge a lease."""
         self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
-        if isinstance(exchange.request, Translation):
-            exchange.request.on_ack(address, lease_s, now)
-            return
-        self._context.tally.acks += 1
-        self._lease(exchange, c.ACK, address, lease_s, now, is_rapid=is_rapid)
-        renewal = exchange.renewal
-        if renewal is None or renewal.find_answer(exchange.policy, address, lease_s) is None:
-            self._context.effects.extend(_grant_notices(exchange, address, lease_s))
-        else:
-            if renewal.notices is None:
-                renewal.notices = _grant_notices(exchange, address, lease_s)
-            self._context.effects.extend(renewal.notices)
-
-    def inform(self, exchange: Exchange) -> None:
-        """Send the DHCPACK for a DHCPINFORM, with options but no lease."""
-        self._context.tally.acks += 1
-        payload = self._build(exchange, c.ACK, NO_ADDRESS, None, 0, 0, is_rapid=False)
-        self._send(exchange, c.ACK, payload, NO_ADDRESS)
-
-    def bootp(self, exchange: Exchange, address: Address, now: float) -> None:
-        """Send a BOOTP client its reserved address; no lease is recorded."""
-        policy = exchange.policy
-        self._context.count("dhcp.bootp")
-        self._decisions.note(exchange.chaddr, now, "BOOTP", "granted", "", address)
-        payload = build_bootp_reply(
-            exchange.request, your_address=address, options=policy.options, next_server=policy.next_server,
-            boot_file=policy.boot_file, server_name=policy.server_name,
-        )  # fmt: skip
-        self._send(exchange, c.ACK, payload, address)
+        exchange.on_ack(address, lease_s, is_rapid, now)
 
     def nak(self, exchange: Exchange, reason: str, address: Address, now: float, text: bytes = b"") -> None:
-        """Send a rate-limited DHCPNAK. ``reason`` is logged, and selects option 56 unless ``text`` is given."""
+        """Refuse an address, within a rate limit. ``reason`` is logged. ``text``: a message for the client."""
         if not self._nak_rate.allows(exchange.device, now):
-            self.ignore(exchange.request, exchange.link, "nak-rate", now, address)
+            exchange.on_ignored("nak-rate", address, now)
             return
-        context = self._context
         self._decisions.note(exchange.chaddr, now, "REQUEST", "refused", reason, address)
-        self._decisions.note_name(exchange.chaddr, exchange.request.name)
-        context.log_client(
-            logging.INFO, "lease-refused", log_fields(exchange.request, address), reason=reason, link=exchange.link,
-            **relayed(exchange.request),
+        self._decisions.note_name(exchange.chaddr, exchange.name())
+        self._context.log_client(
+            logging.INFO, "lease-refused", exchange.log_fields(address), reason=reason, link=exchange.link,
+            **exchange.relay_fields(),
         )  # fmt: skip
-        if isinstance(exchange.request, Translation):
-            exchange.request.on_nak(address, now)
-            return
-        context.counters["dhcp.send_nak"] += 1
-        payload = build_reply(
-            exchange.request, c.NAK, server_identifier=server_id(exchange.request, exchange.policy),
-            text=text or _NAK_TEXTS[reason],
-            echo_client_id=self._context.config.policy.echo_client_id, mtu=exchange.policy.link.mtu,
-        )  # fmt: skip
-        self._send(exchange, c.NAK, payload, NO_ADDRESS)
-
-    def ignore(self, request: Message, link: str, reason: str, now: float, address: Address = NO_ADDRESS) -> None:
-        """Drop a client message without a reply; count and log the reason."""
-        context = self._context
-        context.count(f"dhcp6.drop.{reason}" if isinstance(request, Translation) else f"dhcp.drop.{reason}")
-        message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
-        self._decisions.note(request.chaddr, now, message, "ignored", reason, address)
-        self._decisions.note_name(request.chaddr, request.name)
-        if isinstance(request, Translation):
-            context.log_client(logging.INFO, "client-ignored", request.log_fields(address), reason=reason, link=link)
-            return
-        context.log(
-            logging.INFO, "client-ignored", mac=mac_text(request.chaddr), message=message, reason=reason, link=link,
-            address=dotted_or_none(address), **relayed(request),
-        )  # fmt: skip
-
-    def _lease(
-        self, exchange: Exchange, kind: int, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
-    ) -> None:
-        t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
-        if self._context.config.policy.leasequery_sources and kind == c.ACK:
-            remember(self.timers, address, (now, t1_s, t2_s), MAX_REMEMBERED)
-        renewal = exchange.renewal
-        template = renewal.find_answer(exchange.policy, address, lease_s) if renewal is not None else None
-        if template is not None and t1_s:
-            payload = template.fill(exchange.request.xid, t1_s, t2_s)
-        else:
-            payload = self._build(exchange, kind, address, lease_s, t1_s, t2_s, is_rapid=is_rapid)
-        self._send(exchange, kind, payload, address, durable=kind == c.ACK)
-
-    def _build(
-        self,
-        exchange: Exchange,
-        kind: int,
-        address: Address,
-        lease_s: int | None,
-        t1_s: int,
-        t2_s: int,
-        *,
-        is_rapid: bool,
-    ) -> bytes:
-        request, policy = exchange.request, exchange.policy
-        sent = request.options
-        # Clients that NUL-terminate their strings expect the same from the server.
-        options = policy.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else policy.options
-        given: Mapping[int, bytes] = options
-        forced: tuple[int, ...] = ()
-        has_selected = c.OPT_SUBNET_SELECTION in sent and self._context.config.policy.subnet_selection
-        fqdn_policy = self._context.config.fqdn_policy
-        if c.OPT_FQDN in sent or has_selected or is_rapid or _asks_for_name(request, fqdn_policy):
-            answers = _answers(request, policy, fqdn_policy, is_rapid=is_rapid, has_selected=has_selected)
-            given, forced = {**options, **answers}, options.forced
-        omitted: list[int] = []
-        payload = build_reply(
-            request, kind, server_identifier=server_id(request, policy), your_address=address, lease_time_s=lease_s,
-            t1_s=t1_s, t2_s=t2_s, options=given, forced=forced, next_server=policy.next_server,
-            boot_file=policy.boot_file, server_name=policy.server_name,
-            echo_client_id=self._context.config.policy.echo_client_id, mtu=policy.link.mtu, omitted=omitted,
-        )  # fmt: skip
-        if omitted:
-            self._context.count("dhcp.options_omitted", len(omitted))
-        elif exchange.renewal is not None and lease_s and t1_s and not policy.boot_file and not policy.server_name:
-            exchange.renewal.learn(policy, address, lease_s, payload)
-        return payload
-
-    def _send(self, exchange: Exchange, kind: int, payload: bytes, address: Address, *, durable: bool = False) -> None:
-        broadcast = exchange.policy.broadcast
-        to = delivery(
-            exchange.request, kind, address, exchange.source,
-            always_broadcast=broadcast is _ALWAYS, never_broadcast=broadcast is _NEVER,
-        )  # fmt: skip
-        tally = self._context.tally
-        tally.sent += 1
-        tally.sent_bytes += len(payload)
-        # Replies are sent from the link's own address, even if option 54 is configured differently.
-        link = exchange.policy.link
-        binding = address if durable else None
-        self._context.effects.append(
-            SendDhcp(link.name, payload, exchange.policy.source, to.address, to.port, to.mac, durable, binding)
-        )
-
-
-def timers_s(policy: ClientPolicy | None, lease_s: int, jitter_s: float) -> tuple[int, int]:
-    """Return T1 and T2 of a lease; both are 0 if they are omitted, and the client uses its defaults."""
-    t1_s, t2_s = int(lease_s * 0.5 - jitter_s), int(lease_s * 0.875 - jitter_s)
-    if policy is not None and (policy.t1_s or policy.t2_s):
-        is_shortened = lease_s < policy.lease_s
-        t1_s, t2_s = configured_timers(policy.t1_s, policy.t2_s, lease_s, t1_s, t2_s, is_shortened=is_shortened)
-    elif lease_s == INFINITE_LEASE_S:
-        return 0, 0
-    return (t1_s, t2_s) if 0 < t1_s < t2_s < lease_s else (0, 0)
-
-
-def configured_timers(
-    set_t1_s: int, set_t2_s: int, lease_s: int, t1_s: int, t2_s: int, *, is_shortened: bool
-) -> tuple[int, int]:
-    """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5).
-
-    In a lease that ``is_shortened``, a later T1 or T2 would leave too little time for renewing.
-    """
-    has_t2 = 0 < set_t2_s < (t2_s if is_shortened else lease_s)
-    if has_t2:
-        t2_s = set_t2_s
-        t1_s = t1_s if t1_s < t2_s else t2_s // 2
-    if 0 < set_t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
-        t1_s = set_t1_s
-        t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
-    return t1_s, t2_s
-
-
-def _grant_notices(exchange: Exchange, address: Address, lease_s: int) -> tuple[RunHook, Log]:
-    """Return the hook call and the log line for a granted lease."""
-    mac, text = mac_text(exchange.chaddr), dotted(address)
-    fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": exchange.link}
-    if exchange.request.giaddr:
-        fields.update(relayed(exchange.request))
-    return RunHook(("lease", text, mac)), Log(logging.INFO, "lease-granted", fields)
-
-
-def log_fields(request: Message, address: Address) -> dict[str, object]:
-    """Return the log fields for a client and an address, which may be 0."""
-    if isinstance(request, Translation):
-        return request.log_fields(address)
-    return {"mac": mac_text(request.chaddr), "address": dotted_or_none(address)}
-
-
-def relayed(request: Message) -> dict[str, object]:
-    """Return the log fields for a request's relay agent and option 82, if it was relayed."""
-    if not request.giaddr:
-        return {}
-    fields: dict[str, object] = {"relay": dotted_or_none(request.giaddr)}
-    information = request.options.get(c.OPT_RELAY_AGENT)
-    if information:
-        fields["relay_info"] = format_option(c.OPT_RELAY_AGENT, information)
-    return fields
-
-
-def _asks_for_name(request: Message, fqdn_policy: FqdnPolicy) -> bool:
-    """Return whether a client requests option 12 from a server that publishes host names."""
-    is_published = fqdn_policy.publishes or fqdn_policy.forward
-    return is_published and c.OPT_HOSTNAME in request.options.get(c.OPT_PARAMETER_LIST, b"")
-
-
-def _answers(
-    request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
-) -> dict[int, bytes]:
-    """Build the options for names (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4)."""
-    answers: dict[int, bytes] = {}
-    has_own_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in policy.options
-    if has_own_name and (label := fqdn_policy.label(request.name)):
-        has_nul = request.options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
-        answers[c.OPT_HOSTNAME] = label + b"\0" if has_nul else label
-    fqdn = request.fqdn
-    if fqdn is not None:
-        reserved_name = policy.reservation.hostname if policy.reservation is not None else b""
-        answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, policy.domain, request.name, reserved_name)
-    if has_selected:
-        answers[c.OPT_SUBNET_SELECTION] = request.options[c.OPT_SUBNET_SELECTION]
-    if is_rapid:
-        answers[c.OPT_RAPID_COMMIT] = b""
-    return answers
+        exchange.on_nak(reason, text, now)

@@ -4,7 +4,7 @@
 2. Classify and select the subnet: ``PolicyResolver`` yields the policy of the ``Exchange``.
 3. Allocate: ``Allocator`` chooses the address, and ``Eligibility`` decides whether the client may have it.
 4. Detect conflicts: ``ConflictDetector`` probes it.
-5. Commit and reply: ``LeaseCommitter`` binds it, and ``ReplySender`` builds the message.
+5. Commit and reply: ``LeaseCommitter`` binds it, and ``Replies4`` builds the message.
 
 The handler of each message type drives stages 3 to 5. Nodes may share a server identifier, so a request can be about a
 peer's address; the handlers forward such requests.
@@ -17,26 +17,27 @@ from typing import Final
 
 from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request, read_u32
 from ...dhcp import constants as c
-from ...primitives.identifiers import Address, BlockIndex
+from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
 from ..compat.capabilities import plan_differs
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
 from ..pool import dotted
+from ..roaming.outcomes import ClientLocated
 from ..state.component import Component, State
-from ..state.internal_events import ClientLocated
 from ..state.lease import HELD
 from ..state.limits import RateLimiter
 from .admission.gate import CHADDR_AT, CIADDR_AT, Admission
 from .admission.relay_filter import is_unicast_on
-from .exchange import Exchange, Exchanges
+from .exchange import Exchanges
 from .handlers.discover import DiscoverHandler
 from .handlers.leasequery import LeaseQueryHandler
 from .handlers.release_decline import ReleaseDeclineHandler
 from .handlers.request import RequestHandler
 from .renewal_cache import CachedRenewal, RenewalCache
 from .replies import ReplySender
+from .replies4 import Exchange4, Replies4
 from .subnets.client_policy import PolicyResolver
 
 FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
@@ -59,6 +60,7 @@ class Server(Component):
         release_decline: ReleaseDeclineHandler,
         queries: LeaseQueryHandler,
         replies: ReplySender,
+        replies4: Replies4,
     ) -> None:
         super().__init__(state)
         self._policies = policies
@@ -70,6 +72,7 @@ class Server(Component):
         self._release_decline = release_decline
         self._queries = queries
         self._replies = replies
+        self._replies4 = replies4
         self._renewals = RenewalCache()
         self._foreign_rate = RateLimiter(1 / FOREIGN_SERVER_LOG_S, 1)
 
@@ -144,32 +147,52 @@ class Server(Component):
             request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
             request.options.pop(c.OPT_SERVER_ID, None)
 
-    def _answer(self, exchange: Exchange, kind: int, event: DhcpReceived, now: float) -> None:
+    def _answer(self, exchange: Exchange4, kind: int, event: DhcpReceived, now: float) -> None:
         context = self._context
         if kind == c.DISCOVER:
             context.tally.discovers += 1
+            exchange.is_discover = True
             if self._admission.admit_discover(exchange, now):
                 self._discovers.handle(exchange, now)
         elif kind == c.REQUEST:
             context.tally.requests += 1
-            if exchange.request.ciaddr and exchange.request.server_identifier is None:
-                exchange.renewal = CachedRenewal(exchange.request, exchange.key)
-            self._requests.handle(exchange, now)
-            if exchange.renewal is not None and exchange.renewal.answer is not None:
-                self._renewals.remember(event.data, exchange.renewal)
+            self._on_request(exchange, event, now)
         elif (event.waited_s > STALE_AFTER_S or event.is_overloaded) and kind in (c.RELEASE, c.DECLINE):
             # A peer may have renewed the lease while this message was queued. In a flood it is likely forged, and
             # the probe that would protect its victim may be lost.
-            self._replies.ignore(exchange.request, exchange.link, "stale", now)
+            exchange.on_ignored("stale", NO_ADDRESS, now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1
-            self._release_decline.on_release(exchange, event.waited_s, now)
+            if self._is_for_this_server(exchange, "release-of-no-lease", exchange.in_use, now):
+                self._release_decline.on_release(exchange, event.waited_s, now)
         elif kind == c.DECLINE:
             context.count("dhcp.recv_decline")
-            self._release_decline.on_decline(exchange, now)
+            if self._is_for_this_server(exchange, "decline-of-no-lease", exchange.requested or NO_ADDRESS, now):
+                self._release_decline.on_decline(exchange, now)
         else:
             context.count("dhcp.recv_inform")
             self._on_inform(exchange, now)
+
+    def _on_request(self, exchange: Exchange4, event: DhcpReceived, now: float) -> None:
+        request = exchange.request
+        if request.server_identifier is not None:
+            if not self._admission.admit_selection(exchange, now):
+                self._requests.on_other_server_chosen(exchange)
+                return
+            exchange.is_selecting, exchange.requested = True, exchange.requested or exchange.in_use or None
+            exchange.in_use = request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
+        elif exchange.in_use:
+            exchange.renewal = CachedRenewal(request, exchange.key)
+        self._requests.handle(exchange, now)
+        if exchange.renewal is not None and exchange.renewal.answer is not None:
+            self._renewals.remember(event.data, exchange.renewal)
+
+    def _is_for_this_server(self, exchange: Exchange4, reason: str, address: Address, now: float) -> bool:
+        """Return whether a message names no other server. If it does, log the drop under ``reason``."""
+        is_for_another = self._policies.names_other_server(exchange.request, exchange.policy)
+        if is_for_another:
+            exchange.on_ignored(reason, address, now)
+        return not is_for_another
 
     def _on_bootp(self, event: DhcpReceived, link: ClientLink, reason: str, now: float) -> bool:
         """Serve a BOOTP client that has a reserved address (RFC 1534 2). Returns whether the message was handled.
@@ -190,9 +213,9 @@ class Server(Component):
             return False
         refusal = self._eligibility.refusal(exchange, address, BOOTP, now)
         if refusal is None or refusal is Refusal.OTHER_NODE:  # no lease is recorded, so any node may answer
-            self._replies.bootp(exchange, address, now)
+            self._replies4.bootp(exchange, address, now)
         else:
-            self._replies.ignore(request, link.name, refusal.value, now, address)
+            exchange.on_ignored(refusal.value, address, now)
         return True
 
     def _on_unreadable(self, event: DhcpReceived, reason: str, now: float) -> None:
@@ -206,21 +229,20 @@ class Server(Component):
         if reason == "reply" and not is_own and self._foreign_rate.allows(event.link.encode(), now):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
-    def _on_inform(self, exchange: Exchange, now: float) -> None:
+    def _on_inform(self, exchange: Exchange4, now: float) -> None:
         """Answer a DHCPINFORM with options, without consulting the lease table (RFC 2131 4.3.5)."""
-        address = exchange.request.ciaddr or Address(exchange.source)
+        address = exchange.in_use or Address(exchange.source)
         if not self._admission.admit_inform(exchange, address, now):
             return
-        self._replies.inform(exchange)
+        self._replies4.inform(exchange)
         self._context.effects.append(RunHook(("inform", dotted(address), mac_text(exchange.chaddr))))
 
     def client_located(self, event: ClientLocated, now: float) -> None:
         """Resume the DISCOVER or REQUEST that waited for a peer lookup."""
-        exchange = self._exchanges.resumed(event.request, event.link)
+        exchange = self._exchanges.resumed(event.request)
         if exchange is None:
             return
-        exchange.key = event.identity
-        if exchange.request.message_type == c.DISCOVER:
+        if exchange.is_discover:
             self._discovers.on_lookup_result(exchange, event.address, now)
         else:
             self._requests.reserved_located(exchange, event, now)
@@ -230,7 +252,7 @@ class Server(Component):
         for exchange in self._exchanges.take_awaiting(index):
             if self._context.stopping:
                 return
-            if exchange.request.message_type == c.DISCOVER:
+            if exchange.is_discover:
                 self._discovers.handle(exchange, now)
             else:
                 self._requests.handle(exchange, now)
@@ -248,6 +270,6 @@ class Server(Component):
     def run(self, now: float) -> None:
         """Answer the DISCOVERs whose load balancing delay is over."""
         for exchange in self._admission.take_deferred(now):
-            current = self._exchanges.refreshed(exchange)
+            current = exchange.refreshed()
             if current is not None and self._admission.check_rate(current, "discover-rate", now):
                 self._discovers.handle(current, now)

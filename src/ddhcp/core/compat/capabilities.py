@@ -18,7 +18,7 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
-from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE
+from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_WIDEN
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
@@ -36,6 +36,7 @@ CAPABILITIES: Final = (
     | CAN_SUBNETS
     | CAN_IDENTIFY
     | CAN_INHERIT_SHARE
+    | CAN_WIDEN
 )
 
 
@@ -138,6 +139,16 @@ def plan_differs(peer: Peer) -> bool:
 def takes_handovers(peer: Peer) -> bool:
     """Return whether a partner, heard or stored, follows the rules for clean stops and for ranks in beacons."""
     return bool(peer.capabilities & CAN_INHERIT_SHARE)
+
+
+def has_wide_slots(peer: Peer) -> bool:
+    """Return whether a peer sends the high halves of slots."""
+    return peer.can(CAN_WIDEN)
+
+
+def has_narrow_slots(peer: Peer) -> bool:
+    """Return whether a peer, heard or stored, runs version 0.4, which serves DHCPv6 with slots of 32 bits."""
+    return peer.capabilities & (CAN_IDENTIFY | CAN_WIDEN) == CAN_IDENTIFY
 
 
 def knows_nodes_by_address(peer: Peer) -> bool:

@@ -6,9 +6,9 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import Address, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, Address, NodeIdentity
 from ...swarm import AddressOrder, read_address, write_address
-from ...swarm.constants import CAN_SUBNETS
+from ...swarm.constants import CAN_SUBNETS, CAN_WIDEN
 from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..pool import Pool
 
@@ -75,8 +75,10 @@ def encode_address(address: Address, peer: Peer | None, pool: Pool, attempt: int
     """Encode the address of a forwarded renewal or release. ddhcpd expects its own host byte order.
 
     While that is unknown, attempts alternate, unless the swapped address is in the pool too and the peer could act on
-    the wrong one.
+    the wrong one. A slot has 8 bytes, or its low half for ddhcp 0.4.
     """
+    if address > LOW_HALF:
+        return address.to_bytes(8, "little")[: 8 if peer is not None and peer.can(CAN_WIDEN) else 4]
     if (peer is not None and peer.can(CAN_SUBNETS)) or not pool.is_home(pool.index_of(address)):
         return write_address(address, AddressOrder.LITTLE)
     if peer is not None and peer.order is not None:
@@ -87,6 +89,9 @@ def encode_address(address: Address, peer: Peer | None, pool: Pool, attempt: int
 
 def decode_address(field: bytes, peer: Peer, pool: Pool) -> Address | None:
     """Decode the address of a forwarded renewal or release in its sender's byte order; None if outside the pool."""
+    if len(field) > 4:
+        slot = Address(int.from_bytes(field, "little"))
+        return slot if slot in pool else None
     reading = read_address(field, pool.prefix, pool.prefix_len, peer.order)
     if reading is None or peer.can(CAN_SUBNETS):  # these peers always send little-endian, for any subnet
         little = Address(int.from_bytes(field, "little"))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -29,11 +28,6 @@ MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
 NO_SUBNET: Final = -1
 # RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
 _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))
-# Where slots coincide, the lower rank has them, and within a rank the smaller pool.
-_RESERVED: Final = 0
-_OF_CLASS: Final = 1
-_ORDINARY: Final = 2
-_HEAD: Final = 1024  # slots of each run that are placed before the rest of its rank, so that no pool is left empty
 
 
 @dataclass(slots=True, frozen=True)
@@ -55,6 +49,7 @@ class Run:
     """Neighbouring slots of one pool.
 
     ``base``: the address of the first. If it ``is_scattered``, the /64 plus the number of the first.
+    ``is_dynamic``: false for a reservation outside the pools.
     """
 
     first: int
@@ -62,8 +57,8 @@ class Run:
     pool: int
     base: int
     length: int
-    rank: int
     is_scattered: bool = False
+    is_dynamic: bool = True
 
     def address_at(self, slot: Address) -> int:
         """Return the address, or the first address of the prefix, that a slot stands for."""
@@ -74,14 +69,20 @@ class Run:
     def part(self, first: int, last: int) -> Run:
         """Return the run of some of these slots."""
         base = self.base + ((first - self.first) << (BITS - self.length))
-        return Run(first, last, self.pool, base, self.length, self.rank, self.is_scattered)
+        return Run(first, last, self.pool, base, self.length, self.is_scattered, self.is_dynamic)
+
+    def agrees_with(self, other: Run) -> bool:
+        """Return whether the slots that two runs have in common stand for the same addresses."""
+        slot = Address(max(self.first, other.first))
+        return self.length == other.length and self.address_at(slot) == other.address_at(slot)
 
 
 class SlotPlan:
     """Maps slots to the pools, addresses and reservations of a policy.
 
     ``pools_of``: by subnet, its pools in the order of preference. ``dynamic``: by pool, its slots for any client.
-    ``reserved``: by slot. ``spans``: all slots.
+    ``reserved``: by slot. ``spans``: all slots. ``collisions``: runs of different addresses whose slots coincide,
+    for which a configuration is refused.
     """
 
     def __init__(
@@ -95,13 +96,12 @@ class SlotPlan:
         self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
         self._firsts: list[int] = []
-        wanted = self._dynamic_runs(classes, hosts)
-        self._place(wanted)
-        if outside := self._reserved_runs(hosts):
-            self._place([*outside, *wanted])
+        self.collisions: list[tuple[Run, Run]] = []
+        self._place(self._dynamic_runs(classes, hosts))
+        self._place(self._reserved_runs(hosts))
         dynamic: list[list[Span]] = [[] for _ in self.pools]
         for run in self._runs:
-            if run.rank != _RESERVED:
+            if run.is_dynamic:
                 dynamic[run.pool].append((run.first, run.last))
         self.dynamic = [list(merge_spans(spans)) for spans in dynamic]
         self.spans = merge_spans([(run.first, run.last) for run in self._runs])
@@ -151,12 +151,12 @@ class SlotPlan:
                     by_subnet.setdefault(found, []).append(addresses)
             for number, ranges in by_subnet.items():
                 pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
-                runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool, _OF_CLASS)]
+                runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool)]
         fixed = [host.prefix6 for host in hosts if host.prefix6 is not None]
         for number, subnet in enumerate(self.subnets):
             pool = self._add_pool(Pool6(number, BITS, subnet.only))
             whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
-            runs += [run for each in subnet.ranges or whole for run in _address_runs(subnet, each, pool, _ORDINARY)]
+            runs += [run for each in subnet.ranges or whole for run in _address_runs(subnet, each, pool)]
         holes: dict[int, AddressSet] = {}  # by length: what no delegated prefix may overlap
         for number, subnet in enumerate(self.subnets):
             for each in sorted(subnet.prefix_pools, key=lambda x: not x.only):
@@ -167,7 +167,7 @@ class SlotPlan:
                 pool = self._add_pool(Pool6(number, each.length, each.only))
                 last = min(each.prefix.last, each.prefix.first + (MAX_PREFIXES << (BITS - each.length)) - 1)
                 for low, high in holes[each.length].gaps(each.prefix.first, last):
-                    runs += _linear_runs(low, high, each.length, pool, _ORDINARY)
+                    runs += _linear_runs(low, high, each.length, pool)
         return runs
 
     def _reserved_runs(self, hosts: Sequence[Reservation]) -> list[Run]:
@@ -182,40 +182,34 @@ class SlotPlan:
                 wanted.append((host.prefix6.first, host.prefix6.length, 0))
             for address, length, pool in wanted:
                 slot = slot_of(address, length)
-                if self.reserved.setdefault(slot, host) is host and self.slot_of(address, length) is None:
-                    runs.append(Run(slot, slot, pool, address, length, _RESERVED))
+                self.reserved.setdefault(slot, host)
+                if self.slot_of(address, length) is None:
+                    runs.append(Run(slot, slot, pool, address, length, is_dynamic=False))
         return runs
 
     def _place(self, wanted: list[Run]) -> None:
-        """Keep the runs, each without the slots of those that precede it."""
-        runs: list[Run] = []
-        firsts: list[int] = []
-        sizes: Counter[int] = Counter()
+        """Add runs, each without the slots of earlier ones: a class's range takes its addresses from the subnet's."""
+        runs, firsts = self._runs, self._firsts
         for run in wanted:
-            sizes[run.pool] += run.last - run.first + 1
-        heads = [run.part(run.first, min(run.last, run.first + _HEAD - 1)) for run in wanted]
-        tails = [run.part(run.first + _HEAD, run.last) for run in wanted if run.last - run.first >= _HEAD]
-        ordered = [x for part in (heads, tails) for x in sorted(part, key=lambda x: (sizes[x.pool], x.base))]
-        for run in sorted(ordered, key=lambda x: x.rank):
             near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
+            self.collisions += [(x, run) for x in near if x.last >= run.first and not x.agrees_with(run)]
             for first, last in AddressSet([(x.first, x.last) for x in near]).gaps(run.first, run.last):
                 at = bisect_right(firsts, first)
                 firsts.insert(at, first)
                 runs.insert(at, run.part(first, last))
-        self._runs, self._firsts = runs, firsts
 
 
-def _linear_runs(first: int, last: int, length: int, pool: int, rank: int) -> list[Run]:
-    return [Run(low, high, pool, base, length, rank) for low, high, base in slot_spans(first, last, length)]
+def _linear_runs(first: int, last: int, length: int, pool: int) -> list[Run]:
+    return [Run(low, high, pool, base, length) for low, high, base in slot_spans(first, last, length)]
 
 
-def _address_runs(subnet: Subnet6, addresses: Range6, pool: int, rank: int) -> list[Run]:
+def _address_runs(subnet: Subnet6, addresses: Range6, pool: int) -> list[Run]:
     """Return the dynamic addresses of a range: the scattered ones of its /64 if it has them all, else its first."""
     network = addresses.first >> 64 << 64
     if network + SCATTERED_FROM in addresses and network + 2 * SCATTERED_FROM - 1 in addresses:
         pages = [(page, scattered_page_slot(network >> 64, page)) for page in range(SCATTERED // PAGE_SIZE)]
-        return [Run(x, x + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, rank, True) for page, x in pages]
+        return [Run(x, x + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, True) for page, x in pages]
     reserved = [(at + low, at + high) for at in (network, network + (1 << 64)) for low, high in _RESERVED_IDS]
     holes = AddressSet([*reserved, (subnet.network.first, subnet.network.first)])
     gaps = holes.gaps(addresses.first, min(addresses.last, addresses.first + MAX_RANGE - 1))
-    return [run for low, high in gaps for run in _linear_runs(low, high, BITS, pool, rank)]
+    return [run for low, high in gaps for run in _linear_runs(low, high, BITS, pool)]

@@ -24,6 +24,7 @@ from ...swarm import (
 )
 from ...swarm.identity import CloneCheck, Roster
 from ...swarm.sync import Sync
+from ..compat.capabilities import has_wide_slots
 from ..compat.older_versions import RETIRED_MESSAGES
 from ..effects import HeardMemo
 from ..identity.peer import Peer
@@ -69,6 +70,8 @@ class ExtensionDispatcher:
             return
         if peer.home is not None:
             message = rebase_extension(message, peer.home, self._context.pool)
+        if not has_wide_slots(peer) and not (isinstance(message, Subnets) and message.entries):  # see Peer.knows
+            message = self._components.narrow.widen_message(message)
         message = self._unauthenticated.filter_message(message, peer)
         if message is None:
             return

@@ -99,7 +99,7 @@ class PoolMigration(Component):
 
 
 def _rebase(index: BlockIndex, theirs: Pool, ours: Pool) -> BlockIndex:
-    return ours.index_of(theirs.first_address(index)) if index < theirs.index_limit else _NO_BLOCK
+    return ours.index_of(theirs.first_address(index)) if theirs.is_index(index) else _NO_BLOCK
 
 
 def _rebase_classic(message: Message, theirs: Pool, ours: Pool) -> Message:

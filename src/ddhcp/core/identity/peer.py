@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, NO_ADDRESS, Address, NodeIdentity
 from ...swarm import AddressOrder
 from ..address_set import AddressSet
 from ..pool import Pool
@@ -25,6 +25,11 @@ def address_text(address: bytes) -> str:
     """Format a 16-byte address as IPv6, or as IPv4 if it is IPv4-mapped."""
     found = IPv6Address(address)
     return str(found.ipv4_mapped or found)
+
+
+def _lists(addresses: AddressSet, address: Address) -> bool:
+    """Look an address up in a peer's subnet list. That of ddhcp 0.4 has the low halves of slots."""
+    return address in addresses or (address > LOW_HALF and address & LOW_HALF in addresses)
 
 
 @dataclass(slots=True)
@@ -124,11 +129,11 @@ class Peer:
 
     def knows(self, address: Address) -> bool:
         """Return whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
-        return self.pool is None or address in self.pool
+        return self.pool is None or _lists(self.pool, address)
 
     def serves(self, address: Address) -> bool:
         """Return whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
-        return self.served is not None and address in self.served
+        return self.served is not None and _lists(self.served, address)
 
     def note_refresh(self, now: float) -> None:
         """Update a peer's block claim refresh statistics for an announcement, before its claims are recorded.

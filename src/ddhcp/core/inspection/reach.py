@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..clients.subnets.network_options import HOST_MASK, addresses_in
 from ..ipv6.prefix import address_text
 from ..pool import dotted
@@ -137,7 +137,8 @@ class ReachInspection(Component):
 
     def servers(self, subnets: list[SubnetReach], peers: Collection[NodeIdentity]) -> dict[str, list[NodeIdentity]]:
         """Return, by network, the first of ``peers`` that serve each subnet, or may as far as this node knows."""
-        keyed = sorted([(each.key, each.network) for each in subnets if each.key is not None])
+        whole = [(each.key, each.network) for each in subnets if each.key is not None]
+        keyed = sorted([*whole, *((key & LOW_HALF, network) for key, network in whole if key > LOW_HALF)])  # for 0.4
         keys = [key for key, _ in keyed]
         found: dict[str, list[NodeIdentity]] = {each.network: [] for each in subnets}
         for address in peers:
@@ -147,7 +148,7 @@ class ReachInspection(Component):
             untold = (0, keys[-1]) if peer.is_ddhcp and keys else self._leases.plan.prefix.span
             for first, last in [untold] if peer.served is None else peer.served.spans:
                 for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
-                    if len(found[network]) < MAX_SERVERS:
+                    if len(found[network]) < MAX_SERVERS and address not in found[network]:
                         found[network].append(address)
         return found
 

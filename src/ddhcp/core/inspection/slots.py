@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
+from ..compat.capabilities import has_wide_slots
 from ..ipv6.binding import Binding6, read_binding
 from ..ipv6.holder import around
 from ..ipv6.prefix import Prefix
@@ -61,6 +62,15 @@ class SlotInspection(Component):
         """Return whether a peer has IPv6 subnets."""
         peer = self._peers.get(node)
         return peer is not None and peer.pool is not None and any(last >= FIRST_SLOT for _, last in peer.pool.spans)
+
+    def as_known_to(self, node: NodeIdentity, address: Address) -> Address:
+        """Return an address or slot in the form that a peer understands."""
+        peer = self._peers.get(node)
+        return address if peer is not None and has_wide_slots(peer) else Address(address & LOW_HALF)
+
+    def widened(self, address: Address) -> Address:
+        """Return an address or slot that a peer has named, in this node's form."""
+        return self._narrow.widen(address)
 
     def totals(self) -> SlotTotals:
         """Count the blocks and leases of IPv6. Takes time for each known block, if there are any."""
@@ -119,7 +129,7 @@ class SlotInspection(Component):
 
     def binding(self, lease: StoredLease) -> Binding6:
         """Return the binding in the record of a slot. Its address is 0 if neither record nor configuration has it."""
-        found = read_binding(lease.identity, lease.relay_info)
+        found = lease.binding6
         if not found.address and (leased := self.prefix_at(lease.address)) is not None:
             found.address, found.length = leased.first, leased.length
         return found
@@ -149,7 +159,7 @@ class SlotInspection(Component):
         if run is not None:
             return Prefix(run.address_at(slot), run.length)
         row = self.registration(slot) or (lease.stored() if lease is not None else None)
-        found = read_binding(row.identity, row.relay_info) if row is not None else None
+        found = row.binding6 if row is not None else None
         return around(found.address, found.length) if found is not None and found.address else None
 
     def find(self, wanted: Prefix) -> tuple[Address, Prefix] | None:
@@ -158,7 +168,7 @@ class SlotInspection(Component):
             candidate = around(wanted.first, length)
             slot = slot_of(candidate.first, length)
             lease = self._leases.at(slot)
-            bound = read_binding(lease.identity, lease.relay_info) if lease is not None else None
+            bound = lease.binding6 if lease is not None else None
             if (bound is not None and bound.text == str(candidate)) or self.prefix_at(slot) == candidate:
                 return slot, candidate
         return None

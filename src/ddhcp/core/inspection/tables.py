@@ -12,7 +12,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
-from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, MAX_SLOT, NO_PEER, Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
@@ -32,7 +32,6 @@ MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgo
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
-_LAST = 0xFFFFFFFF
 
 
 def in_order(
@@ -306,7 +305,7 @@ class Inspection(Component):
         if early := self._leased_before_claim():
             blocks = blocks - early if copies else blocks | early
         indices, following = self._by_address(
-            blocks, *((max(first, FIRST_SLOT), _LAST) if ipv6 else (first, FIRST_SLOT - 1))
+            blocks, *((max(first, LOW_HALF + 1), MAX_SLOT) if ipv6 else (first, FIRST_SLOT - 1))
         )
         found: list[StoredLease] = []
         scanned = 0

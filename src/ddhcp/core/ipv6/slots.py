@@ -1,8 +1,8 @@
-"""Map IPv6 addresses and prefixes to slots: the 32-bit numbers under which the lease table keeps them.
+"""Map IPv6 addresses and prefixes to slots: the numbers under which the lease table keeps them.
 
 Slots lie above all IPv4 host addresses, so claims, replication, roaming and the store treat both families alike. The
 mapping depends on nothing but the address and its length. Nodes thus agree on it whatever their configuration, and two
-clients cannot get one address under different slots. Two addresses may share a slot, and then exclude each other.
+clients cannot get one address under different slots. The slots of two pages coincide once in 2^41 pairs.
 """
 
 from __future__ import annotations
@@ -11,14 +11,15 @@ from functools import lru_cache
 from typing import Final
 
 from ...primitives.digests import blake2b
-from ...primitives.identifiers import Address
+from ...primitives.identifiers import LOW_HALF, Address
 from ..pool import FIRST_SLOT
 from .prefix import BITS, Prefix
 
 PAGE_BITS: Final = 16
 PAGE_SIZE: Final = 1 << PAGE_BITS  # so many neighbouring addresses or prefixes have neighbouring slots
 SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
-_PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE
+_PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE  # for the low half, which was the whole slot in version 0.4
+_HIGH_BITS: Final = 29
 
 # Scattered interface identifiers begin with the bits 01, unlike all reserved ones (RFC 5453) and hand-written ones.
 SCATTERED_FROM: Final = 1 << 62
@@ -38,7 +39,8 @@ def _hash(kind: int, number: int) -> int:
 @lru_cache(maxsize=4096)
 def page_slot(length: int, page: int) -> int:
     """Return the first slot of a page of the prefixes of one length."""
-    return FIRST_SLOT + _hash(length, page) % _PLACES
+    value = _hash(length, page)
+    return ((value >> (64 - _HIGH_BITS)) + 1) << 32 | FIRST_SLOT + value % _PLACES
 
 
 def scattered_page_slot(network: int, page: int) -> int:
@@ -83,5 +85,5 @@ def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]
 
 
 def tag_of(network: Prefix) -> Address:
-    """Return a slot number that names a subnet to peers."""
-    return Address(page_slot(_TAG_KIND, network.first))
+    """Return a 32-bit number above all IPv4 host addresses that names a subnet to peers."""
+    return Address(page_slot(_TAG_KIND, network.first) & LOW_HALF)

@@ -11,6 +11,7 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ...swarm import USAGES_PER_MESSAGE, Subnets
+from ...swarm.wide import per_message
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
@@ -169,8 +170,9 @@ class AddressUsage(Component):
             self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
         if not any(has_subnets(peer) for peer in self._peers):
             return
-        for start in range(0, len(usage), USAGES_PER_MESSAGE):
-            total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + USAGES_PER_MESSAGE])
+        count = per_message(USAGES_PER_MESSAGE, [address for address, _ in usage])
+        for start in range(0, len(usage), count):
+            total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + count])
             self._context.multicast_extension(
                 Subnets(self._context.subnets_digest, total=total, usage=page), for_ddhcp=True
             )

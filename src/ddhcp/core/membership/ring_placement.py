@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ..compat.capabilities import stores_replicas
 from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
@@ -76,7 +76,7 @@ class Placement(Component):
         if self._has_common_index(index):
             return index << self._shift  # as version 0.2 computes it
         pool = self._context.pool
-        return pool.first_address(index) // pool.block_size * _SPREAD % RING
+        return (pool.first_address(index) & LOW_HALF) // pool.block_size * _SPREAD % RING
 
     def _among_sharers(
         self, index: BlockIndex, is_eligible: Callable[[NodeIdentity], bool]

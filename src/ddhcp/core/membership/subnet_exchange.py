@@ -14,6 +14,7 @@ from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
+from ...swarm.wide import per_message
 from ..address_set import AddressSet
 from ..compat.capabilities import has_subnets
 from ..compat.older_versions import implied_subnets
@@ -94,7 +95,8 @@ class SubnetExchange(Component):
         if message.seen == own.digest:
             self._peers.set_confirmed(peer, None)
         if message.is_request:
-            page = tuple(own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE])
+            entries = own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE]
+            page = tuple(entries[: per_message(SUBNETS_PER_MESSAGE, [each.first for each in entries])])
             answer = Subnets(own.digest, message.digest, False, message.offset, len(own.entries), page)
             self._context.send_extension(peer.address, answer)
             return

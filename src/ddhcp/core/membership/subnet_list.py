@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import chain, islice
 from typing import Final
 
 from ...primitives.digests import blake2b
-from ...primitives.identifiers import Address
+from ...primitives.identifiers import LOW_HALF, Address
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
 from ..address_set import AddressSet, Span, merge_spans
 from ..ipv6.slots import tag_of
@@ -29,7 +30,7 @@ class SubnetList:
         self.entries = entries
         self.ipv6 = {entry.prefix: entry for entry in entries if entry.prefix >= FIRST_SLOT and entry.is_configured}
         self.names: dict[int, str] = {}
-        self.digest = blake2b(b"".join(map(pack_subnet, entries)), digest_size=PLAN_SIZE).digest()
+        self.digest = blake2b(b"".join(map(_pack, entries)), digest_size=PLAN_SIZE).digest()
         # Unlike the digest, this stays the same when links come and go.
         self.settings = zlib.crc32(
             repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
@@ -40,6 +41,13 @@ class SubnetList:
             [span for entry, span in spans if not (entry.is_served or entry.is_prefix or entry.prefix >= FIRST_SLOT)]
         )
         self.served = AddressSet([gap for x, (first, last) in spans if x.is_served for gap in idle.gaps(first, last)])
+
+
+def _pack(entry: SubnetEntry) -> bytes:
+    """Encode an entry for the digest. Version 0.4 verifies that from the low halves of the slots."""
+    if entry.first > LOW_HALF:
+        entry = replace(entry, first=entry.first & LOW_HALF, last=entry.last & LOW_HALF)
+    return pack_subnet(entry)
 
 
 def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
@@ -86,11 +94,11 @@ def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) 
     for slot, host in slots.reserved.items():
         if not host.is_shared:  # a prefix outside the pools counts for the first subnet
             entry = entries[max(0, slots.pools[slots.pool_at(slot)].subnet)]
-            entry.reservations ^= zlib.crc32(host.fingerprint(), slot)
+            entry.reservations ^= zlib.crc32(host.fingerprint(), slot & LOW_HALF)
     for is_served in (True, False):
         runs = [run for run in slots.runs if (plan.ipv4_scopes + run.pool in served) == is_served]
         spans = merge_spans([(run.first & ~mask, run.last | mask) for run in runs])
-        entries += [SubnetEntry(Address(first), 32, is_served, first=first, last=last) for first, last in spans]
+        entries += [SubnetEntry(Address(x & LOW_HALF), 32, is_served, first=x, last=last) for x, last in spans]
     return entries
 
 

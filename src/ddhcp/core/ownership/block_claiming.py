@@ -78,7 +78,8 @@ class BlockClaimer(Component):
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
-        if self._may_claim(now) and self._table.state(index) is BlockState.FREE:
+        is_free = self._table.state(index) is BlockState.FREE and not self._narrow.is_left_to_them(index, now)
+        if is_free and self._may_claim(now):
             self._claim_free([index], now)
 
     def reclaim(self, index: BlockIndex, now: float) -> None:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from ...primitives.identifiers import BlockIndex
 from ...swarm import HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
+from ...swarm.wide import per_message
 from ..compat.capabilities import reads_relayed_claims
 from ..compat.classic import classic_refresh_s
 from ..effects import SaveBlock
@@ -66,8 +67,9 @@ def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> N
     """Unicast block claims to one peer in HEARSAY messages, if it supports them."""
     valid = [claim for claim in claims if claim.closed_s > 0]
     if reads_relayed_claims(peer) and not context.stopping:
-        for start in range(0, len(valid), CLAIMS_PER_MESSAGE):
-            context.send_extension(peer.address, Hearsay(tuple(valid[start : start + CLAIMS_PER_MESSAGE])))
+        count = per_message(CLAIMS_PER_MESSAGE, [claim.index for claim in valid])
+        for start in range(0, len(valid), count):
+            context.send_extension(peer.address, Hearsay(tuple(valid[start : start + count])))
 
 
 class Announcer(Component):
@@ -192,24 +194,25 @@ class Announcer(Component):
                 self._note_extension(_Extension(block, number, block.expires_at, now))
                 self._table.set_expiry(block, until)
             block.timeout_s, block.is_saved = timeout_s, True
-        self._send([(block.index, timeout_s) for block, timeout_s in announced], durable=waits)
+        self._send([(block.index, timeout_s) for block, timeout_s in announced], now, durable=waits)
 
     def _note_extension(self, latest: _Extension) -> None:
         index, since = latest.block.index, latest.sent_at - 2 * SLOW_DISK_S
         earlier = self._extensions.get(index, ())
         self._extensions[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
 
-    def _send(self, claims: Sequence[tuple[BlockIndex, int]], *, durable: bool = True) -> None:
+    def _send(self, claims: Sequence[tuple[BlockIndex, int]], now: float, *, durable: bool = True) -> None:
         """Multicast (address block index, timeout in s) pairs in as many packets as needed.
 
         Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
         """
-        context = self._context
-        for is_home in (True, False):  # classic nodes know only the home prefix
-            group = [claim for claim in claims if context.pool.is_home(claim[0]) == is_home]
-            for start in range(0, len(group), context.claims_per_packet):
-                data = context.codec.update_claim(group[start : start + context.claims_per_packet])
-                context.multicast(data, "updateclaim", durable, for_ddhcp=not is_home)
+        context, timeouts = self._context, dict(claims)
+
+        def encode(indices: list[BlockIndex]) -> bytes:
+            return context.codec.update_claim([(index, timeouts[index]) for index in indices])
+
+        for data, for_ddhcp in self._narrow.packets(list(timeouts), context.claims_per_packet, encode, now):
+            context.multicast(data, "updateclaim", durable, for_ddhcp=for_ddhcp)
 
     def _period_s(self, blocks: list[Block], now: float) -> float:
         """Return the jittered interval of block claim refreshes, short enough to cover leases despite packet loss."""
@@ -296,10 +299,10 @@ class Announcer(Component):
 
     # --- releasing blocks -------------------------------------------------------------------------
 
-    def announce_release(self, indices: Sequence[BlockIndex]) -> None:
+    def announce_release(self, indices: Sequence[BlockIndex], now: float) -> None:
         """Announce that this node has released these address blocks."""
         if self._context.link_up:
-            self._send([(index, 0) for index in indices])
+            self._send([(index, 0) for index in indices], now)
 
     def announce_last(self, now: float) -> None:
         """Announce each address block at shutdown for as long as its longest lease runs.
@@ -317,4 +320,4 @@ class Announcer(Component):
             self._context.effects.append(SaveBlock(StoredBlock(block.index, claimed_until)))
             claims.append((block.index, timeout_s))
         if self._context.link_up:
-            self._send(claims)
+            self._send(claims, now)

@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...swarm.wide import per_message
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..compat.capabilities import gives_consent, uses_arbiters
@@ -35,6 +36,11 @@ SILENT_S: Final = 10.0  # how long the blocks of an unresponsive arbiter are avo
 MAX_BLOCKS_PER_HELLO: Final = 255  # blocks per HELLO
 MAX_PROBED: Final = 32  # peers asked at a time
 MAX_GRANTED: Final = 65536  # outstanding consents; further requests are refused
+
+
+def for_one_hello(indices: list[BlockIndex]) -> tuple[BlockIndex, ...]:
+    """Return as many of these blocks as one HELLO can list. Requests for the others are repeated."""
+    return tuple(indices[: per_message(MAX_BLOCKS_PER_HELLO, indices)])
 
 
 class ClaimArbitration(Component):
@@ -114,6 +120,8 @@ class ClaimArbitration(Component):
 
     def may_choose(self, index: BlockIndex, now: float) -> bool:
         """Return whether a claim of a free address block is likely to get the required consent."""
+        if self._narrow.is_left_to_them(index, now):
+            return False
         if not self._requires_consent:
             return True
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
@@ -175,11 +183,11 @@ class ClaimArbitration(Component):
                 are_owned = block.is_forfeited and uses_arbiters(peer)
                 required.setdefault((peer.address, are_owned), []).append(block.index)
         for (address, are_owned), indices in islice(required.items(), MAX_PROBED):
-            self._discovery.probe(address, tuple(indices[:MAX_BLOCKS_PER_HELLO]), are_owned=are_owned)
+            self._discovery.probe(address, for_one_hello(indices), are_owned=are_owned)
 
     def request_confirmation(self, peer: Peer, blocks: list[Block]) -> None:
         """Request a peer's consent to the adoption of blocks that this node owns already."""
-        self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)
+        self._discovery.probe(peer.address, for_one_hello([block.index for block in blocks]), are_owned=True)
 
     def query_former_owner(self, block: Block) -> None:
         """Unicast a consent request to an address block's former owner, in case only its multicasts are lost."""

@@ -11,7 +11,7 @@ from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
 from .block_claiming import BlockClaimer
-from .claim_arbitration import ClaimArbitration
+from .claim_arbitration import ClaimArbitration, for_one_hello
 from .own_blocks import OwnBlocks
 from .peer_claims import PeerClaims
 from .relayed_claims import RelayedClaims
@@ -44,7 +44,7 @@ class ClaimConsent(Component):
             self._on_answer(message, blocks, peer, now)
             return ()
         if message.are_doubted:
-            return tuple(x for x in blocks if self._table.state(x) not in (BlockState.OURS, BlockState.CLAIMING))
+            return for_one_hello([x for x in blocks if x not in self._table.ours and x not in self._table.claiming])
         return self._consent_to(blocks, peer, now, are_owned=message.are_owned)
 
     def _on_answer(self, message: Hello, blocks: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:
@@ -79,7 +79,7 @@ class ClaimConsent(Component):
             elif block.state in (BlockState.CLAIMED, BlockState.ORPHAN):
                 refused.append(block)
         self._relayed.send(refused, peer, now)
-        return tuple(index for index in blocks if index in agreed)
+        return for_one_hello([index for index in blocks if index in agreed])
 
     @staticmethod
     def _may_have(peer: Peer, block: Block, now: float, *, was_owner: bool) -> bool:

@@ -111,8 +111,6 @@ class MulticastClaims(Claims):
             if not block.was_free:
                 self._arbitration.query_former_owner(block)
         context = self._context
-        for is_home in (True, False):
-            indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]
-            for start in range(0, len(indices), MAX_INQUIRIES_PER_PACKET):
-                data = context.codec.inquire(indices[start : start + MAX_INQUIRIES_PER_PACKET])
-                context.multicast(data, "inquire", for_ddhcp=not is_home)
+        indices = [block.index for block in blocks]
+        for data, for_ddhcp in self._narrow.packets(indices, MAX_INQUIRIES_PER_PACKET, context.codec.inquire, now):
+            context.multicast(data, "inquire", for_ddhcp=for_ddhcp)

@@ -225,7 +225,7 @@ class OwnBlocks(Component):
             ):
                 released.append(block.index)
                 self._drop(block)
-        self._announce_released(released)
+        self._announce_released(released, now)
 
     def _may_release(self, index: BlockIndex) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
@@ -246,10 +246,10 @@ class OwnBlocks(Component):
         hosts = self._leases.plan.reserved_in(index)
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
 
-    def _announce_released(self, indices: list[BlockIndex]) -> None:
+    def _announce_released(self, indices: list[BlockIndex], now: float) -> None:
         """Announce and log the release of these address blocks."""
         if indices:
-            self._announcer.announce_release(indices)
+            self._announcer.announce_release(indices, now)
             self._context.log(logging.INFO, "blocks-given-up", blocks=indices)
 
     def _drop(self, block: Block) -> None:
@@ -258,7 +258,7 @@ class OwnBlocks(Component):
         self._disown(block)
         self._replica_sets.drop(block.index)
 
-    def abandon(self) -> None:
+    def abandon(self, now: float) -> None:
         """Cancel pending claims and release empty address blocks at shutdown."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_RELEASE)
@@ -267,4 +267,4 @@ class OwnBlocks(Component):
         unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:
             self._drop(block)
-        self._announce_released([block.index for block in unused])
+        self._announce_released([block.index for block in unused], now)

@@ -66,7 +66,7 @@ class PeerClaims(Component):
         If this node owns the block too, it had adopted it, and the block is put on hold again.
         """
         self._persisted_claims.restored(claim)
-        is_closed = claim.index < self._context.pool.index_limit and claim.closed_until > now
+        is_closed = self._context.pool.is_index(claim.index) and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
         is_members = replicas is not None and claim.owner in replicas.members
         # The row of a consent is not rewritten if it outlasts the claim that followed; the replica set shows that one.

@@ -6,7 +6,7 @@ import math
 import zlib
 from typing import Final
 
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity
 from ...swarm import MAX_EXTENSION_TARGET
 from ...swarm import sync as wire
 from ...swarm.identity import ENVELOPE_OVERHEAD
@@ -157,7 +157,7 @@ class Encoder(Component):
         leases, parts = self._leases, []
         for address in leases.recorded(index):
             lease = leases.binding(address)
-            parts.append((address << 32 | leases.generation(address)).to_bytes(8, "big"))
+            parts.append(((address & LOW_HALF) << 32 | leases.generation(address)).to_bytes(8, "big"))
             parts.append(leases.allocator(address) or self._context.address)
             if lease is not None:
                 parts += (lease.identity, b"\1" if lease.state is LEASED else b"\0")

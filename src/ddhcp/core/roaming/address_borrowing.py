@@ -9,18 +9,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp import Message
 from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, WantedClient
-from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
+from ..bindings.client_request import Applicant, ClientRequest
+from ..bindings.eligibility import LOAN, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
 from ..compat.capabilities import lends_addresses
 from ..identity.peer import Peer
 from ..state.component import Component, State
-from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
 from ..state.peers import Peers
+from .outcomes import ClientLocated
 from .pending_requests import SLOW_ROUND_TRIP_S, PendingRequests
 
 DELAYS_S = (0.08, 0.08, SLOW_ROUND_TRIP_S)  # timeout of each attempt; afterwards the client stays queued
@@ -34,9 +34,7 @@ _LOAN: Final = b"loan"  # keeps a probe's callback apart from that for the same 
 class _Loan:
     """A DISCOVER that waits for a peer's free address. ``lenders``: the peers that have not refused yet."""
 
-    request: Message
-    link: str
-    identity: bytes
+    request: ClientRequest
     scope: ScopeNumber
     lenders: list[NodeIdentity]
 
@@ -57,7 +55,7 @@ class AddressBorrowing(Component):
         )
         self._exhausted_until: dict[NodeIdentity, float] = {}  # nodes that had no free address
 
-    def borrow(self, request: Message, link: str, identity: bytes, scope: ScopeNumber, now: float) -> None:
+    def borrow(self, request: ClientRequest, scope: ScopeNumber, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
         if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
@@ -68,7 +66,7 @@ class AddressBorrowing(Component):
         ]
         lenders = self._context.rng.sample(owners, min(LENDERS, len(owners)))
         if lenders:
-            self.pending.put(key, _Loan(request, link, identity, scope, lenders), now)
+            self.pending.put(key, _Loan(request, scope, lenders), now)
 
     def _may_lend(self, address: NodeIdentity, now: float) -> bool:
         peer = self._peers.get(address)
@@ -77,15 +75,15 @@ class AddressBorrowing(Component):
         )
         return is_alive and address not in self._exhausted_until
 
-    def locate(self, request: Message, identity: bytes, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
+    def locate(self, request: ClientRequest, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
         near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else NO_ADDRESS
-        return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
+        return Locate((WantedClient(request.xid, request.chaddr, request.key),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
         """Request a free address from one peer, and from all candidates on a retry."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
-            self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.scope, wants_any=True))
+            self._context.send_extension(lender, self.locate(loan.request, loan.scope, wants_any=True))
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a peer's reply to a request to borrow an address: report the address, or try the next peer."""
@@ -97,7 +95,7 @@ class AddressBorrowing(Component):
             return  # the client's lease in another subnet
         elif message.holds_it and self._is_usable(message.address, loan):
             self.pending.take(key)
-            located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
+            located = ClientLocated(loan.request, message.address, is_held=False)
             self._context.internal_events.append(located)
         else:
             self._exhausted_until[peer.address] = now + EXHAUSTED_S
@@ -112,7 +110,7 @@ class AddressBorrowing(Component):
         reservation = self._leases.plan.reservation(address)
         if reservation is None:
             return self._leases.plan.is_in_ranges(address)
-        return reservation.lists(loan.identity, loan.request.chaddr)
+        return reservation.lists(loan.request.key, loan.request.chaddr)
 
     def lend(self, client: Applicant, now: float, answer: Callable[[Address | None], None]) -> None:
         """Set aside a free address for a peer's client, and pass it or None to ``answer``, if need be after a probe.

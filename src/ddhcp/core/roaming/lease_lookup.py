@@ -11,12 +11,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from ...dhcp import Message
-from ...dhcp.constants import DISCOVER
 from ...primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
 from ..authority.authority import Authority
-from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
+from ..bindings.client_request import Applicant, ClientRequest
+from ..bindings.eligibility import LOAN, LOOKUP, Eligibility, Probes, Refusal
 from ..bindings.granting import OFFER_LIFETIME_S, Granting
 from ..compat.capabilities import answers_lookups
 from ..compat.older_versions import may_be_upgrading
@@ -25,12 +24,12 @@ from ..membership.reply_jitter import MAX_SPREAD_S
 from ..membership.ring_placement import Placement
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
-from ..state.internal_events import ClientLocated
 from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF
 from ..state.leases import SHORTEST_GRANT_S
 from ..state.limits import RateLimiter
 from .address_borrowing import AddressBorrowing
 from .client_directory import ClientDirectory
+from .outcomes import ClientLocated
 from .pending_requests import SLOW_ROUND_TRIP_S, PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt
@@ -51,9 +50,7 @@ class _Query:
     ``retried_until``: until when a partner may be probing the candidate. ``sent_at``: of the last attempt.
     """
 
-    request: Message
-    link: str
-    identity: bytes
+    request: ClientRequest
     scope: ScopeNumber
     queried: tuple[NodeIdentity, ...] = ()
     address: Address | None = None
@@ -97,25 +94,25 @@ class Lookup(Component):
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def known_addresses(self, request: Message, identity: bytes, scope: ScopeNumber, now: float) -> list[Address]:
+    def known_addresses(self, request: ClientRequest, scope: ScopeNumber, now: float) -> list[Address]:
         """Return a client's previous and requested addresses in its scope."""
-        lease, wanted = self._leases.in_scope(scope, identity, request.chaddr), request.requested_address
+        lease, wanted = self._leases.in_scope(scope, request.key, request.chaddr), request.requested
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
 
-    def find_lease(self, request: Message, link: str, identity: bytes, scope: ScopeNumber, now: float) -> bool:
+    def find_lease(self, request: ClientRequest, scope: ScopeNumber, now: float) -> bool:
         """Start a lookup of a client's lease at other nodes. Returns False if there is no peer to query."""
         if self.pending and (request.xid, request.chaddr) in self.pending:
             return True
-        known = self.known_addresses(request, identity, scope, now)
+        known = self.known_addresses(request, scope, now)
         if not known and not self._directory.is_needed():
             return False
-        query = _Query(request, link, identity, scope)
+        query = _Query(request, scope)
         return any(self._query_owner(query, address, now) for address in known) or self._query_registrars(query, now)
 
-    def confirm_address(self, request: Message, link: str, identity: bytes, address: Address, now: float) -> bool:
+    def confirm_address(self, request: ClientRequest, address: Address, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
-        query = _Query(request, link, identity, self._leases.plan.scope_at(address) or HOME_SCOPE)
+        query = _Query(request, self._leases.plan.scope_at(address) or HOME_SCOPE)
         return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
     def _query_owner(self, query: _Query, address: Address, now: float) -> bool:
@@ -163,7 +160,7 @@ class Lookup(Component):
         return is_sent
 
     def _locate(self, query: _Query) -> Locate:
-        return self._borrowing.locate(query.request, query.identity, query.scope)
+        return self._borrowing.locate(query.request, query.scope)
 
     def _send(self, query: _Query, attempt: int, now: float) -> None:
         request, address, is_first = query.request, query.address, attempt == 1
@@ -171,7 +168,7 @@ class Lookup(Component):
         if address is not None:
             if len(query.queried) == 1:
                 query.queried += self._likely_replicas(address, query.queried[0], now, is_first=is_first)
-            message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, query.identity)
+            message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, query.request.key)
         else:
             if not is_first:  # the first registrar may have failed
                 known = (*query.queried, self._context.address)
@@ -195,11 +192,11 @@ class Lookup(Component):
 
     def _resolve(self, query: _Query, address: Address | None, *, is_held: bool = True) -> None:
         self.pending.take((query.request.xid, query.request.chaddr))
-        self._context.internal_events.append(ClientLocated(query.request, query.link, query.identity, address, is_held))
+        self._context.internal_events.append(ClientLocated(query.request, address, is_held))
 
     def _on_timeout(self, query: _Query, now: float) -> None:
         owner = self._peers.get(query.queried[0]) if query.address is not None else None
-        if owner is not None and may_be_upgrading(owner, now) and query.request.message_type == DISCOVER:
+        if owner is not None and may_be_upgrading(owner, now) and query.request.is_discover:
             return  # the client retransmits, and so keeps its address
         key, answered_by = (query.request.xid, query.request.chaddr), query.sent_at + SLOW_ROUND_TRIP_S
         if now < query.retried_until:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ...dhcp import Message
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import Redirect, Surrender, SurrenderAck
+from ..bindings.client_request import ClientRequest
 from ..bindings.termination import Termination
 from ..compat.capabilities import accepts_surrenders
 from ..identity.peer import Peer
@@ -39,10 +39,10 @@ class ReleaseForwarding(Component):
             DELAYS_S, MAX_SURRENDERS, send=self._send, on_timeout=self._on_timeout
         )
 
-    def release(self, request: Message, identity: bytes, owner: NodeIdentity, now: float) -> None:
+    def release(self, request: ClientRequest, owner: NodeIdentity, now: float) -> None:
         """Forward a client's RELEASE to the owner of its address, by the classic (ddhcpd) protocol if necessary."""
-        if not self.forward(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
-            self._forwarding.forward_release(request, request.ciaddr, owner)
+        if not self.forward(Surrender(request.in_use, request.xid, request.chaddr, request.key), owner, now):
+            self._forwarding.forward_release(request, request.in_use, owner)
 
     def forward(self, message: Surrender, owner: NodeIdentity, now: float) -> bool:
         """Send a forwarded RELEASE or DECLINE (SURRENDER) to ``owner``.

@@ -18,7 +18,7 @@ from ..authority.authority import Authority
 from ..bindings.eligibility import FORWARDED, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
-from ..compat.capabilities import applies_policy, follows_redirects, retries_elsewhere
+from ..compat.capabilities import applies_policy, follows_redirects, has_narrow_slots, retries_elsewhere
 from ..compat.classic import decode_address
 from ..identity.peer import Peer
 from ..ownership.ownership import Ownership
@@ -144,5 +144,6 @@ class RemoteRenewals(Component):
         self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: Address | None = None
     ) -> None:
         """Accept or refuse a peer's forwarded renewal; if ``binding`` is given, only after that lease is persisted."""
-        data = self._context.codec.lease_message(command, message.address_field, message.xid, lease_s, message.chaddr)
+        field = message.address_field[:4] if has_narrow_slots(peer) else message.address_field
+        data = self._context.codec.lease_message(command, field, message.xid, lease_s, message.chaddr)
         self._context.unicast(data, peer.address, NAMES[command], binding is not None, binding)

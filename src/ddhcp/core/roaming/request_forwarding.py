@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp import Message
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...swarm import (
     LEASEACK,
@@ -16,6 +15,7 @@ from ...swarm import (
     Redirect,
 )
 from ..authority.authority import Authority
+from ..bindings.client_request import ClientRequest
 from ..compat.capabilities import may_have_replicas, stores_replicas
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
 from ..identity.peer import Peer
@@ -23,7 +23,7 @@ from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
 from ..state.component import Component, State
-from ..state.internal_events import RenewalAnswered
+from .outcomes import RenewalAnswered
 from .pending_requests import PendingRequests
 
 # Timeout of each attempt. After the last, the client's own retransmission starts over.
@@ -43,8 +43,7 @@ class Forward:
     ``owner``: b"" if unknown. ``likely_replicas``: the replicas that were also asked.
     """
 
-    request: Message
-    link: str
+    request: ClientRequest
     address: Address
     lease_s: int
     owner: NodeIdentity
@@ -73,33 +72,33 @@ class Forwarding(Component):
     # --- requests ---------------------------------------------------------------------------------
 
     def forward_request(
-        self, request: Message, link: str, address: Address, lease_s: int, owner: NodeIdentity, now: float
+        self, request: ClientRequest, address: Address, lease_s: int, owner: NodeIdentity, now: float
     ) -> None:
         """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
         forward = self.pending.get(key)
         if forward is not None:
-            forward.request, forward.link, forward.owner = request, link, owner
+            forward.request, forward.owner = request, owner
         elif self.pending.is_full:
             self._context.count_for(address, "drop.too-many-forwards")
         else:
-            self.pending.put(key, Forward(request, link, address, lease_s, owner), now)
+            self.pending.put(key, Forward(request, address, lease_s, owner), now)
 
-    def forward_to_replicas(self, request: Message, link: str, address: Address, lease_s: int, now: float) -> bool:
+    def forward_to_replicas(self, request: ClientRequest, address: Address, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
             return False
         if not any(stores_replicas(peer) and not peer.has_left for peer in self._peers):
             return False
-        self.forward_request(request, link, address, lease_s, NO_PEER, now)
+        self.forward_request(request, address, lease_s, NO_PEER, now)
         return True
 
-    def forward_release(self, request: Message, address: Address, owner: NodeIdentity) -> None:
+    def forward_release(self, request: ClientRequest, address: Address, owner: NodeIdentity) -> None:
         """Forward a client's RELEASE to a classic owner, without retries; ddhcpd ignores it."""
         self._send_lease_message(RELEASE, owner, request, address, 0)
 
     def _send_lease_message(
-        self, command: int, to: NodeIdentity, request: Message, address: Address, lease_s: int, attempt: int = 1
+        self, command: int, to: NodeIdentity, request: ClientRequest, address: Address, lease_s: int, attempt: int = 1
     ) -> None:
         """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
         field = encode_address(address, self._peers.get(to), self._context.pool, attempt)
@@ -128,7 +127,7 @@ class Forwarding(Component):
     # --- replies ----------------------------------------------------------------------------------
 
     def _report(self, forward: Forward, lease_s: int | None) -> None:
-        self._context.internal_events.append(RenewalAnswered(forward.request, forward.link, forward.address, lease_s))
+        self._context.internal_events.append(RenewalAnswered(forward.request, forward.address, lease_s))
 
     def _answered(self, forward: Forward, lease_s: int) -> None:
         self.pending.take((forward.request.xid, forward.request.chaddr))

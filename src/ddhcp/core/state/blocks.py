@@ -292,7 +292,7 @@ class BlockTable:
     def has_room_for(self, index: BlockIndex) -> bool:
         """Return whether an address block outside the pool can be tracked."""
         outside = len(self.known) + len(self.free) - self.pool.block_count
-        return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
+        return index in self.known or (self.pool.is_index(index) and outside < MAX_OUTSIDE)
 
     def get(self, index: BlockIndex) -> Block | None:
         """Return the entry of address block ``index``, or None if it is FREE."""

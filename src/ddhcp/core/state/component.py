@@ -12,6 +12,7 @@ from .decision_log import Decisions
 from .demand import Demand
 from .failover_times import FailoverTimes
 from .leases import LeaseTable
+from .narrow_peers import NarrowPeers
 from .peers import Peers
 from .replica_sets import ReplicaSets
 from .timers import Timed
@@ -26,6 +27,7 @@ class State:
         self.leases = LeaseTable(AddressPlan(context.pool, config.policy))
         self.peers = Peers(lambda: context.silence_s)
         self.replica_sets = ReplicaSets(context, self.leases, self.peers)
+        self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
         self.times = FailoverTimes(context, self.leases)
         self.decisions = Decisions()
         self.demand = Demand()
@@ -40,6 +42,7 @@ class Component(Timed):
     def __init__(self, state: State) -> None:
         self._context = state.context
         self._table = state.table
+        self._narrow = state.narrow
         self._leases = state.leases
         self._replica_sets = state.replica_sets
         self._times = state.times

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ...dhcp import Message
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import BlockSection
 from ..identity.peer import Peer
@@ -51,30 +50,6 @@ class PeerChanged:
     """A peer became a failover partner, unreachable or reachable, restarted, or was declared down."""
 
     peer: Peer
-
-
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class RenewalAnswered:
-    """The result of a forwarded REQUEST. ``lease_s``: the time granted, 0 for a NAK, None if no owner was found."""
-
-    request: Message
-    link: str
-    address: Address
-    lease_s: int | None
-
-
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class ClientLocated:
-    """The result of a lookup of a client's address at peers.
-
-    ``address``: the confirmed address, or None. ``is_held``: it is currently leased to the client's host.
-    """
-
-    request: Message
-    link: str
-    identity: bytes
-    address: Address | None
-    is_held: bool
 
 
 @dataclass(slots=True)

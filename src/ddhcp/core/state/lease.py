@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
-from ..ipv6.binding import IA_IDENTITY
+from ..ipv6.binding import IA_IDENTITY, Binding6, read_binding
 from ..records import StoredLease
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
@@ -88,6 +88,11 @@ class Lease:
         self.renewed_at = self.granted_at = self.moved_at = -math.inf
         self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
+
+    @property
+    def binding6(self) -> Binding6:
+        """For a slot: the IPv6 address or prefix, the IA, and where its client is."""
+        return read_binding(self.identity, self.relay_info)
 
     def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""

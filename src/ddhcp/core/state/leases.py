@@ -10,7 +10,6 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
-from ..ipv6.binding import read_binding
 from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from .address_plan import AddressPlan
@@ -261,7 +260,7 @@ class LeaseTable(FreeAddresses):
         if reservation is None or lease.state not in ASSIGNED:
             return False
         if lease.address >= FIRST_SLOT:
-            held = read_binding(lease.identity, lease.relay_info)
+            held = lease.binding6
             return (
                 lease.chaddr == chaddr or held.duid in reservation.duids or held.mac in reservation.hardware_addresses
             )

@@ -12,7 +12,7 @@ from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import Address
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, string_argument
 
-_CURSOR = re.compile("1?[0-9a-f]{1,7}")
+_CURSOR = re.compile("[1-3]?[0-9a-f]{1,15}")
 
 
 def asks_for_ipv6(arguments: Arguments) -> bool:

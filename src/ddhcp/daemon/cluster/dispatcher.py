@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from ...core import Node
@@ -219,10 +220,10 @@ class ClusterDispatcher:
     def _reply_lease(self, request: m.LeaseRequest, now: float) -> m.LeaseReply:
         if not self.shares_leases:
             return m.LeaseReply(request.number, is_private=True)
-        client = self._responder.active(request.address, now)
+        client = self._responder.active(self._node.inspect.slots.widened(request.address), now)
         if client is not None and request.release:
             if client.mac == request.release and self._config.is_enabled:
-                self._feed(e.EndLease(request.address))
+                self._feed(e.EndLease(client.address))
             else:
                 client = None
         return m.LeaseReply(request.number, (client,) if client else ())
@@ -241,6 +242,8 @@ class ClusterDispatcher:
     # --- peers ----------------------------------------------------------------------------------
 
     def _send(self, address: NodeIdentity, message: m.Message) -> None:
+        if isinstance(message, m.LeaseRequest):
+            message = replace(message, address=self._node.inspect.slots.as_known_to(address, message.address))
         self._feed(e.SendMemo(m.write(message), address))
 
     def reachable(self, now: float) -> list[NodeIdentity]:

@@ -144,7 +144,8 @@ class LeaseQuery:
         self._send(address, ClientsRequest(number, first or FIRST_SLOT * self._ipv6))
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
-        addresses = [client.address for client in reply.clients]
+        # Version 0.4 orders slots by their low half, so only the cursor shows that its pages advance.
+        addresses = [] if self._ipv6 else [client.address for client in reply.clients]
         if addresses != sorted(set(addresses)) or (addresses and addresses[0] < first):
             return None
         if reply.following and reply.following <= max(first, addresses[-1] if addresses else 0):

@@ -9,15 +9,16 @@ from __future__ import annotations
 import enum
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from ...core.ipv6.binding import Binding6
 from ...core.ipv6.holder import read_holder
 from ...core.ipv6.prefix import Prefix
+from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredHost
-from ...primitives.identifiers import Address, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, MAX_SLOT, Address, NodeIdentity
 from ...store.history import LATEST, HistoryQuery, HistoryRow, Subject
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
@@ -56,7 +57,7 @@ _LEASE_REPLY: Final = struct.Struct("!I?")  # number, is private
 _REPORT_REQUEST: Final = struct.Struct("!II?")  # number, offset, is trial
 _REPORT_REPLY: Final = struct.Struct("!I??")  # number, is trial, has more; followed by the data
 
-CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 1 - _CLIENTS_REPLY.size  # available for clients in one reply
+CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 2 - _NUMBER.size - _CLIENTS_REPLY.size  # available for clients in one reply
 HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
 HOSTS_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1) // (_HOST.size + MAX_NAME_BYTES)
 
@@ -247,11 +248,19 @@ def client_size(client: Client) -> int:
     return _CLIENT.size + len(client.at) + len(client.client_id) + len(client.name)
 
 
+def _slot_of_holder(address: Address, holder: bytes) -> Address:
+    """Complete a slot, of which a row has only the low half, from the IPv6 address that the row names."""
+    binding = read_holder(holder)
+    return slot_of(binding.address, binding.length) if address >= FIRST_SLOT and binding.address else address
+
+
 def _write_clients(clients: tuple[Client, ...]) -> bytes:
     parts = []
     for x in clients:
         sizes = (len(x.at), len(x.client_id), len(x.name))
-        parts.append(_CLIENT.pack(x.address, x.mac, STATES.index(x.state), x.left_s, x.since_s, x.heard_s, *sizes))
+        parts.append(
+            _CLIENT.pack(x.address & LOW_HALF, x.mac, STATES.index(x.state), x.left_s, x.since_s, x.heard_s, *sizes)
+        )
         parts += (x.at, x.client_id, x.name)
     return b"".join(parts)
 
@@ -267,6 +276,7 @@ def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
             position += size
         if position > len(data) or state >= len(STATES) or sizes[0] not in (0, _NODE_SIZE):
             raise ValueError("invalid lease")
+        address = _slot_of_holder(address, texts[1][:-_IAID_SIZE])
         clients.append(
             Client(address, mac, STATES[state], left_s, since_s, heard_s, NodeIdentity(texts[0]), *texts[1:])
         )
@@ -315,7 +325,7 @@ def _read_history_request(data: bytes) -> HistoryRequest:
 
 def _write_history_row(row: HistoryRow) -> bytes:
     times = (row.began_at, row.heard_at, row.ended_at or 0)
-    return _HISTORY_ROW.pack(row.address, row.mac, *(int(max(0, min(at, LATEST))) for at in times))
+    return _HISTORY_ROW.pack(row.address & LOW_HALF, row.mac, *(int(max(0, min(at, LATEST))) for at in times))
 
 
 def _read_history_reply(data: bytes) -> HistoryReply:
@@ -379,7 +389,8 @@ def _read_periods_reply(data: bytes) -> PeriodsReply:
             (size,) = struct.unpack_from("B", data, position)
             texts += struct.unpack_from(f"{size}s", data, position + 1)
             position += 1 + size
-        rows.append(HistoryRow(address, mac + texts[0], began, heard, ended or None, *texts[1:]))
+        mac += texts[0]
+        rows.append(HistoryRow(_slot_of_holder(address, mac), mac, began, heard, ended or None, *texts[1:]))
     return PeriodsReply(number, tuple(rows), has_more)
 
 
@@ -464,16 +475,34 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
     ReportReply: (21, _read_report_reply, lambda m: _REPORT_REPLY.pack(m.number, m.is_trial, m.has_more) + m.data),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
+# A message with a slot in this field follows the type byte _WIDE and the slot's high half.
+_SLOT_FIELDS: Final[dict[type, str]] = {ClientsRequest: "first", ClientsReply: "following", LeaseRequest: "address"}
+_WIDE: Final = b"\x1f"
 
 
 def write(message: Message) -> bytes:
     """Encode a management message."""
     kind, _, encoder = _CODECS[type(message)]
+    name = _SLOT_FIELDS.get(type(message), "")
+    if name and (slot := getattr(message, name)) > LOW_HALF:
+        return _WIDE + _NUMBER.pack(slot >> 32) + write(replace(message, **{name: slot & LOW_HALF}))
     return bytes((kind,)) + encoder(message)
 
 
 def read(data: bytes) -> Message:
     """Decode a management message. Raises :class:`MessageError`."""
+    return _read_wide(data[1:]) if data.startswith(_WIDE) else _read(data)
+
+
+def _read_wide(data: bytes) -> Message:
+    message, high = _read(data[_NUMBER.size :]), int.from_bytes(data[: _NUMBER.size], "big") << 32
+    name = _SLOT_FIELDS.get(type(message))
+    if name is None or high > MAX_SLOT:
+        raise MessageError("malformed message: no such slot")
+    return replace(message, **{name: high | getattr(message, name)})
+
+
+def _read(data: bytes) -> Message:
     if not data or data[0] not in _DECODERS:
         raise MessageError("unknown message type")
     try:

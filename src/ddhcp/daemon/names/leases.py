@@ -9,20 +9,20 @@ from ipaddress import ip_address
 from itertools import islice
 
 from ...core import Node
-from ...core.ipv6.binding import Binding6, read_binding
+from ...core.ipv6.binding import Binding6
 from ...core.ipv6.prefix import BITS, is_unique_local
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...dhcp import host_label
 from ...primitives.digests import blake2b
-from ...primitives.identifiers import Address
+from ...primitives.identifiers import MAX_SLOT, Address
 
 PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
 SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
 COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
-REPLICAS = 1 << 32  # added to an address in a cursor: own leases are done, replicas follow
+REPLICAS = MAX_SLOT + 1  # added to an address or slot in a cursor: own leases are done, replicas follow
 FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased IPv6 address is lower
 DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
 _LEASE_HOOKS = frozenset({"lease", "release", "lease6", "release6"})
@@ -169,7 +169,7 @@ class LocalLeases:
             lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
         )
         if address >= FIRST_SLOT:
-            binding = read_binding(lease.identity, lease.relay_info)
+            binding = lease.binding6
             if binding.is_prefix or binding.address < FIRST_IPV6:
                 return None
             address, mac, client_id = binding.address, _mac_of(binding), DUID_PREFIX + binding.duid
@@ -189,7 +189,7 @@ def _address_of(lease: StoredLease) -> int:
     """Return the address of a lease; 0 for a delegated prefix, or if the record no longer says."""
     if lease.address < FIRST_SLOT:
         return lease.address
-    binding = read_binding(lease.identity, lease.relay_info)
+    binding = lease.binding6
     return 0 if binding.is_prefix else binding.address
 
 

@@ -1,6 +1,7 @@
 """The layout of the etcd registry's keys.
 
     ddhcp/blocks/010.000.000.064/32     a block, by first address and size: the owner's address and node id
+    ddhcp/blocks/x0123456789abcde0/32   a block of slots
     ddhcp/nodes/SWARM/10.1.0.1          a node: its block size
 
 Version 0.2 knows only keys below the name of its pool. These *legacy* keys are read and written too, in the same
@@ -15,7 +16,7 @@ from __future__ import annotations
 from typing import Final
 
 from ...core.pool import MAX_BLOCK_SIZE, MAX_PREFIX_LEN, MIN_PREFIX_LEN, Pool, dotted
-from ...primitives.identifiers import Address
+from ...primitives.identifiers import LOW_HALF, Address
 from .etcd import KeyRange
 
 BLOCKS: Final = "ddhcp/blocks/"
@@ -23,13 +24,16 @@ BLOCKS: Final = "ddhcp/blocks/"
 
 def block_key(first: int, size: int) -> str:
     """Return an address block's etcd key. Octets are padded so that keys sort by address."""
+    if first > LOW_HALF:
+        return f"{BLOCKS}x{first:016x}/{size}"
     return f"{BLOCKS}{'.'.join(f'{octet:03}' for octet in first.to_bytes(4, 'big'))}/{size}"
 
 
 def parse_block_key(key: str) -> range:
     """Return the addresses of the block with this etcd key. Raises ValueError."""
     address, size = key.removeprefix(BLOCKS).split("/")
-    first = int.from_bytes(bytes(map(int, address.split("."))), "big")
+    is_slot = address.startswith("x")
+    first = int(address[1:], 16) if is_slot else int.from_bytes(bytes(map(int, address.split("."))), "big")
     return range(first, first + int(size))
 
 
@@ -46,6 +50,8 @@ def nodes_prefix(swarm: str) -> str:
 
 def legacy_pools(first: int, size: int) -> list[Pool]:
     """Return every pool in which version 0.2 could have claimed an address block."""
+    if first > LOW_HALF:
+        return []
     lengths = (length for length in range(MIN_PREFIX_LEN, MAX_PREFIX_LEN + 1) if 1 << (32 - length) >= size)
     return [Pool(Address(first - first % (1 << (32 - length))), length, size) for length in lengths]
 

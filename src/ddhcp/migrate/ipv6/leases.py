@@ -40,8 +40,7 @@ def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
     """Return where to store a lease. A prefix of another length is stored too, so that none in it is delegated."""
     if slots is None or not _is_in_pool(lease, slots):
         return slot_for(lease, slots)
-    slot = slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
-    return slot if slots.run_at(slot) is None else slot_for(lease, slots)
+    return slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
 
 
 def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> StoredLease:

@@ -8,7 +8,6 @@ from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses, summarize_address_range
 
 from ...core.definitions.slot_plan import MAX_PREFIXES, MAX_RANGE
-from ...core.ipv6.slots import slot_of
 from ...settings.addresses6 import NETWORK6
 from ...settings.dhcp import MAX_LIST, MAX_RESERVATIONS, MAX_SUBNETS
 from ...settings.value_types import BadValue
@@ -207,7 +206,6 @@ class _Hosts:
         self._served = set(subnets)
         self._claimed = set[tuple[str, object, str]]()
         self._owners: dict[IPv6Address, Host6] = {}
-        self._slots = set[int]()
         self.found: dict[Host6, list[Subnet6]] = {}
 
     def add(self, given: Host6) -> None:
@@ -244,7 +242,7 @@ class _Hosts:
                 )
         elif len(self.found) >= MAX_RESERVATIONS:
             self._note(host, "", f"the limit is {MAX_RESERVATIONS} reservations")
-        elif address is None or self._takes_slot(host, IPv6Network(address)):
+        else:
             self._owners |= {address: host} if address else {}
             self.found[host] = applies
             for prefix in given.prefixes if with_prefix else ():
@@ -256,18 +254,9 @@ class _Hosts:
             self._note(host, prefix, "dropped; ddhcp reserves one prefix for a host")
         elif other or not _is_leasable(prefix):
             self._note(host, prefix, "dropped; the prefix is not unicast, or overlaps a subnet or another reservation")
-        elif self._takes_slot(host, prefix):
+        else:
             host.prefixes.append(prefix)
             self._prefixes.add(prefix)
-
-    def _takes_slot(self, host: Host6, reserved: IPv6Network) -> bool:
-        slot = slot_of(int(reserved[0]), reserved.prefixlen)
-        if slot in self._slots:
-            cause = "dropped; it happens to need the same place in the lease table as another one, so choose anew"
-            self._note(host, reserved, cause)
-            return False
-        self._slots.add(slot)
-        return True
 
     def _note(self, host: Host6, what: object, cause: str) -> None:
         self._model.note(host.location, what, cause, Severity.SERVICE)

@@ -10,7 +10,7 @@ from ....primitives.identifiers import NO_ADDRESS, Address
 from ...events import ClientLink, DhcpReceived
 from ...state.component import Component, State
 from ..exchange import Exchange
-from ..replies import ReplySender
+from ..replies4 import Exchange4, Replies4
 from ..subnets.client_policy import ClientPolicy, PolicyResolver
 from .load_balancing import LoadBalancer
 from .rate_limits import RateLimits
@@ -31,7 +31,7 @@ class Admission(Component):
         relays: RelayFilter,
         rate_limits: RateLimits,
         load_balancer: LoadBalancer,
-        replies: ReplySender,
+        replies: Replies4,
     ) -> None:
         super().__init__(state)
         self._policies = policies
@@ -54,7 +54,9 @@ class Admission(Component):
         scopes = self._policies.subnets.scopes_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, scope) for scope in scopes)
 
-    def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
+    def admit(
+        self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float
+    ) -> Exchange4 | None:
         """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         policy: ClientPolicy | None = None
@@ -71,7 +73,7 @@ class Admission(Component):
         if policy is None or reason:
             self._replies.ignore(request, link.name, reason, now)
             return None
-        return Exchange(request, policy, key, event.source, is_unicast, self._policies.trusted_relay_info(request))
+        return Exchange4(self._replies, request, policy, key, event.source, is_unicast)
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
         arrivals, plan = self._decisions.arrivals, self._leases.plan
@@ -81,7 +83,7 @@ class Admission(Component):
             for scope in self._policies.subnets.networks(request, link):
                 arrivals.note_relayed(plan.network_of(scope).prefix, request.giaddr, now)
 
-    def admit_discover(self, exchange: Exchange, now: float) -> bool:
+    def admit_discover(self, exchange: Exchange4, now: float) -> bool:
         """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""
         if self._load_balancer.defer(exchange, now) or self._context.stopping:
             return False
@@ -94,13 +96,13 @@ class Admission(Component):
         elif not self._rate_limits.admits_inform(exchange, now):
             reason = "inform-rate"
         else:
-            if not exchange.request.giaddr and not exchange.is_unicast:
+            if not exchange.relay and not exchange.is_unicast:
                 self._decisions.arrivals.on_link(exchange.link).informed_at = now
             return True
-        self._replies.ignore(exchange.request, exchange.link, reason, now, address)
+        exchange.on_ignored(reason, address, now)
         return False
 
-    def admit_selection(self, exchange: Exchange, now: float) -> bool:
+    def admit_selection(self, exchange: Exchange4, now: float) -> bool:
         """Return whether a REQUEST in the SELECTING state names this server (RFC 2131 4.3.2)."""
         request = exchange.request
         if not self._policies.names_other_server(request, exchange.policy):
@@ -116,14 +118,14 @@ class Admission(Component):
         """Return whether a client is within the allocation rate limit. If not, log the drop under ``reason``."""
         is_allowed = self._rate_limits.admits_request(exchange, now)
         if reason and not is_allowed:
-            self._replies.ignore(exchange.request, exchange.link, reason, now, address)
+            exchange.on_ignored(reason, address, now)
         return is_allowed
 
     def deadline(self) -> float:
         """Return when :meth:`take_deferred` has the next request, infinity if none is deferred."""
         return self._load_balancer.deadline()
 
-    def take_deferred(self, now: float) -> list[Exchange]:
+    def take_deferred(self, now: float) -> list[Exchange4]:
         """Return the deferred DISCOVERs that the preferred server has not answered in time."""
         return self._load_balancer.take_due(now)
 

@@ -26,7 +26,7 @@ from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
 from ...state.internal_events import OtherServerChosen
-from ..exchange import Exchange
+from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
@@ -69,7 +69,7 @@ class _LinkPeer:
 class _DeferredMessage:
     __slots__ = ("exchange", "misses", "until")
 
-    def __init__(self, exchange: Exchange, until: float, misses: _Misses) -> None:
+    def __init__(self, exchange: Exchange4, until: float, misses: _Misses) -> None:
         self.exchange = exchange
         self.until = until
         self.misses = misses  # of the preferred server
@@ -140,7 +140,7 @@ class LoadBalancer(Component):
 
     # --- deferring --------------------------------------------------------------------------------
 
-    def defer(self, exchange: Exchange, now: float) -> bool:
+    def defer(self, exchange: Exchange4, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
         if not self._known:
             return False
@@ -155,13 +155,13 @@ class LoadBalancer(Component):
         self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, misses)
         return True
 
-    def _key(self, exchange: Exchange) -> tuple[str, tuple[int, ...], bytes]:
+    def _key(self, exchange: Exchange4) -> tuple[str, tuple[int, ...], bytes]:
         """Identify a client. A switch or router may ask in several relayed subnets with one hardware address."""
         request = exchange.request
         networks = self._policies.subnets.networks(request, exchange.policy.link) if request.giaddr else ()
         return exchange.link, networks, exchange.key
 
-    def _first(self, exchange: Exchange, now: float) -> _Misses | None:
+    def _first(self, exchange: Exchange4, now: float) -> _Misses | None:
         """Return the misses of the preferred server for a client on a link; None if that is this node."""
         servers = [server.peer for server in self._known.values() if exchange.link in server.links]
         for peer in self._preferred(servers, exchange.device, now):
@@ -171,7 +171,7 @@ class LoadBalancer(Component):
                 return misses
         return None
 
-    def _first_behind_relay(self, exchange: Exchange, now: float) -> _Misses | None:
+    def _first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
         """Return the misses of the preferred partner for a relayed client; None if that is this node."""
         subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
         partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
@@ -210,7 +210,7 @@ class LoadBalancer(Component):
         ]
         return higher if len(higher) < 2 else _by_rank(higher, device)
 
-    def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
+    def on_server_selected(self, exchange: Exchange4, server_id: int) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
         waiting = self._deferred.pop(self._key(exchange), None)
         if waiting is not None:  # also if the server identifier is not an address that the peer advertises
@@ -227,9 +227,9 @@ class LoadBalancer(Component):
             chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
             self._context.internal_events.append(chosen)
 
-    def take_due(self, now: float) -> list[Exchange]:
+    def take_due(self, now: float) -> list[Exchange4]:
         """Remove and return the deferred DISCOVERs whose delay is over."""
-        due: list[Exchange] = []
+        due: list[Exchange4] = []
         while self._deferred and (key := next(iter(self._deferred))) and self._deferred[key].until <= now:
             waiting = self._deferred.pop(key)
             waiting.misses.count += 1

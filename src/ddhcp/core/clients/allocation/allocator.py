@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import Address, ScopeNumber
+from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...authority.authority import Authority
 from ...authority.states import RIVAL_CLAIM
+from ...bindings.client_request import Applicant
 from ...bindings.eligibility import OFFER, Eligibility
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
@@ -53,7 +54,7 @@ class Allocator(Component):
                 return lease.address
             if lease.state in ASSIGNED:
                 return None  # no second address while the block of the first is fenced
-        wanted = exchange.request.requested_address
+        wanted = exchange.requested
         if wanted is not None and self._leases.binding(wanted) is None and self.is_grantable(exchange, wanted, now):
             return wanted
         address = self._search.find(exchange, now, then)
@@ -70,7 +71,7 @@ class Allocator(Component):
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is None or not self._context.has(_ONE_ADDRESS):
             return None
-        named = self._leases.at(exchange.request.requested_address or lease.address)
+        named = self._leases.at(exchange.requested or lease.address)
         if named is not None and named is not lease and named.state is LEASED and named.chaddr == exchange.chaddr:
             # After a partition a client may have two leases. It names the one that it uses.
             lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
@@ -92,6 +93,13 @@ class Allocator(Component):
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         return self._eligibility.refusal(exchange, address, OFFER, now) is None
+
+    def is_reserved_grantable(self, exchange: Exchange, reserved: Address, now: float) -> bool:
+        """Return whether a client's next DISCOVER would get its reserved address, which may be in another scope."""
+        scope = self._leases.plan.scope_at(reserved) or HOME_SCOPE
+        client = Applicant(exchange.key, exchange.chaddr, scope, exchange.reservation, exchange.lease_s, None)
+        self._unclaimed.open_reserved(reserved, now)
+        return self._eligibility.refusal(client, reserved, OFFER, now) is None
 
     def is_valid_for(self, address: Address, exchange: Exchange) -> bool:
         """Return whether the configuration lets the client have ``address``."""

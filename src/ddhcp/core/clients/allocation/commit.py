@@ -40,7 +40,7 @@ class LeaseCommitter(Component):
 
     def hold(self, exchange: Exchange, address: Address, now: float) -> None:
         """Set aside an address that is about to be offered to a client."""
-        self._granting.offer(address, exchange.key, exchange.chaddr, exchange.request.name, now)
+        self._granting.offer(address, exchange.key, exchange.chaddr, exchange.name(), now)
 
     def withdraw_offer(self, exchange: Exchange) -> None:
         """Free the address offered to a client that has chosen another server."""
@@ -55,8 +55,8 @@ class LeaseCommitter(Component):
 
     def send_offer(self, exchange: Exchange, address: Address, now: float) -> None:
         """Send the OFFER for an address set aside, or lease it at once with Rapid Commit (RFC 4039)."""
-        lease_s = exchange.policy.lease_time_s(exchange.request.lease_time_s)
-        is_rapid = self._context.config.policy.rapid_commit and exchange.request.rapid_commit
+        lease_s = exchange.lease_time_s()
+        is_rapid = self._context.config.policy.rapid_commit and exchange.allows_rapid_commit()
         if is_rapid and self.commit(exchange, address, lease_s, now, is_rapid=True):
             return
         longest_s = self._granting.longest_s(address, exchange.key, exchange.chaddr, now)
@@ -81,7 +81,7 @@ class LeaseCommitter(Component):
 
         ``is_repeat``: the lease already holds the host name and relay information of this message.
         """
-        request = None if is_repeat else exchange.request
+        request = None if is_repeat else exchange
         granted_s = self._granting.bind(
             address, exchange.key, exchange.chaddr, lease_s, now, request, relay_info=exchange.relay_info
         )
@@ -107,7 +107,7 @@ class LeaseCommitter(Component):
 
     def lease_time_s(self, exchange: Exchange, address: Address) -> int:
         """Return the lease time, in seconds, to grant a client for ``address``."""
-        lease_s, reserved = exchange.policy.lease_time_s(exchange.request.lease_time_s), exchange.policy.reserved
+        lease_s, reserved = exchange.lease_time_s(), exchange.policy.reserved
         if reserved is None or reserved == address:
             return lease_s
         is_being_claimed = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING

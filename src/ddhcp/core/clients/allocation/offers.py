@@ -57,9 +57,7 @@ class Offers(Component):
             return False
         self._allocator.ensure_owner(address, now)
         self._wait_queue.served_elsewhere(exchange, now)
-        self._committer.send_unheld_offer(
-            exchange, address, exchange.policy.lease_time_s(exchange.request.lease_time_s), now
-        )
+        self._committer.send_unheld_offer(exchange, address, exchange.lease_time_s(), now)
         return True
 
     def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import HOME_SCOPE, Address
+from ....primitives.identifiers import Address
 from ...ownership.block_claiming import BlockClaimer
 from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
@@ -12,7 +12,7 @@ from ...state.lease import HELD
 from ...state.limits import RateLimiter
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
-from ..exchange import Exchange, Translation
+from ..exchange import Exchange
 from ..replies import ReplySender
 from .allocator import Allocator
 
@@ -49,11 +49,9 @@ class ReservationMoves(Component):
         lease = self._leases.at(reserved)
         # If the binding is this client's own, the DHCPv6 Reply that moved it was lost.
         is_own = lease is not None and lease.identity == exchange.key and lease.chaddr == exchange.chaddr
-        if exchange.request.ciaddr and lease is not None and lease.state in HELD and not is_own:
+        if exchange.in_use and lease is not None and lease.state in HELD and not is_own:
             return False  # another interface of the same host uses it
-        discover = Exchange(exchange.request, exchange.policy, exchange.key)
-        discover.scope = self._leases.plan.scope_at(reserved) or HOME_SCOPE  # its address may be from a class's range
-        if self._allocator.is_grantable(discover, reserved, now):
+        if self._allocator.is_reserved_grantable(exchange, reserved, now):
             is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
             return is_unused is None or (is_unused and self.move(exchange, address, now))
         if not self._seek(exchange, reserved, now):
@@ -63,17 +61,14 @@ class ReservationMoves(Component):
 
     def _seek(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Query the owner of a reserved address and return True, or else try to claim its block."""
-        if self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
+        if self._lookup.confirm_address(exchange, address, now):
             return True
         self._claimer.want(self._context.pool.index_of(address), now)
         return False
 
     def move(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        # A DHCPv6 client gets the reserved address in the same Reply, and no DISCOVER omits the MAC, so neither loops.
-        host = exchange.policy.reservation
-        is_by_mac = host is not None and exchange.mac in host.hardware_addresses
-        is_moved = isinstance(exchange.request, Translation) or is_by_mac or self._rate.allows(exchange.device, now)
+        is_moved = exchange.finds_reservation() or self._rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved

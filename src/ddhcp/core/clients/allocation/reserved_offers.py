@@ -14,7 +14,6 @@ from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import SELF
 from ..exchange import Exchange
-from ..replies import log_fields
 from .offers import Offers
 
 
@@ -48,7 +47,7 @@ class ReservedOffers(Component):
             if self._offers.offer_reserved(exchange, address, now):
                 return True
             reason = "in-use"
-        elif self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
+        elif self._lookup.confirm_address(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
         elif self._authority.state(index, now).is_serving and self._replica_sets.at(address).syncing_since is not None:
@@ -72,5 +71,5 @@ class ReservedOffers(Component):
     def log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
         self._context.count_for(address, "reservations_unavailable")
-        client = log_fields(exchange.request, address)
+        client = exchange.log_fields(address)
         self._context.log_client(logging.WARNING, "reservation-unavailable", client, reason=reason)

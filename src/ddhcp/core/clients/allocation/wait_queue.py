@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,12 +9,10 @@ from operator import itemgetter
 from typing import Final
 
 from ....primitives.identifiers import NO_ADDRESS, ScopeNumber
-from ...formatting import mac_text
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
-from ..exchange import Exchange, Exchanges, Translation
-from ..replies import ReplySender, relayed
+from ..exchange import Exchange, Exchanges
 
 WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
 MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease table
@@ -49,13 +46,11 @@ class WaitQueue(Component):
         borrowing: AddressBorrowing,
         rate_limits: RateLimits,
         exchanges: Exchanges,
-        replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._rate_limits = rate_limits
         self._borrowing = borrowing
         self._exchanges = exchanges
-        self._replies = replies
         # By scope and kind of client; by identity.
         self._queues: dict[tuple[ScopeNumber, int], dict[bytes, _Client]] = {}
         self._borrow_at = math.inf
@@ -68,33 +63,21 @@ class WaitQueue(Component):
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
         kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN
         clients = self._queues.setdefault((scope, kind), {})
-        since = now
-        if exchange.key in clients:
+        since, is_first = now, exchange.key not in clients
+        if not is_first:
             since = clients.pop(exchange.key).since
         elif is_new and self._demand.total >= MAX_WAITING:
-            self._replies.ignore(exchange.request, exchange.link, "too-many-waiting", now)
+            exchange.on_ignored("too-many-waiting", NO_ADDRESS, now)
             return False
         else:
             self._demand.change(scope, 1)
-            self._log_waiting(exchange)
-        if isinstance(exchange.request, Translation):
-            exchange.request.on_waiting()
+        exchange.on_waiting(is_first)
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
-        self._decisions.note_name(exchange.chaddr, exchange.request.name)
+        self._decisions.note_name(exchange.chaddr, exchange.name())
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
-
-    def _log_waiting(self, exchange: Exchange) -> None:
-        request = exchange.request
-        if isinstance(request, Translation):
-            self._context.log_client(logging.INFO, "client-waiting", request.log_fields(NO_ADDRESS), link=exchange.link)
-            return
-        self._context.log(
-            logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
-            link=exchange.link, **relayed(request),
-        )  # fmt: skip
 
     def remove(self, exchange: Exchange) -> None:
         """Remove a client from the queue for free addresses, because it was served or has timed out."""
@@ -110,7 +93,7 @@ class WaitQueue(Component):
         for exchange in queued:
             self.remove(exchange)
         self._queues.clear()
-        return [current for exchange in queued if (current := self._exchanges.refreshed(exchange)) is not None]
+        return [current for exchange in queued if (current := exchange.refreshed()) is not None]
 
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
         """Dequeue a client that got an address from a peer, and borrow one for the next waiting client at once."""
@@ -123,7 +106,7 @@ class WaitQueue(Component):
             return
         for (scope, kind), clients in sorted(self._queues.items(), key=itemgetter(0)):
             for client in list(clients.values()):
-                exchange = self._exchanges.refreshed(client.exchange) if client.until > now else None
+                exchange = client.exchange.refreshed() if client.until > now else None
                 if exchange is None or offer(exchange, now):
                     self.remove(client.exchange)
                 elif kind != _RESERVED and not self._leases.free_in_scope(scope):
@@ -138,7 +121,7 @@ class WaitQueue(Component):
         for (scope, _), clients in self._queues.items():
             first = next((each.exchange for each in clients.values() if each.may_borrow(now)), None)
             if first is not None:
-                self._borrowing.borrow(first.request, first.link, first.key, scope, now)
+                self._borrowing.borrow(first, scope, now)
 
     def deadline(self) -> float:
         """Return when a queued client expires or addresses are next borrowed, infinity if never."""

@@ -84,7 +84,7 @@ class ArpProbes(Component):
 
     def can_probe_client(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach a client's link. They do also if a relay agent is on the server's own."""
-        giaddr, policy = exchange.request.giaddr, exchange.policy
+        giaddr, policy = exchange.relay, exchange.policy
         return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)
 
     def can_probe_offer(self, exchange: Exchange, address: Address) -> bool:
@@ -92,7 +92,7 @@ class ArpProbes(Component):
         if self.can_probe_client(exchange):
             return True
         policy = exchange.policy
-        if not exchange.request.giaddr or not self.can_ping_scope(policy.scope):
+        if not exchange.relay or not self.can_ping_scope(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)

@@ -160,7 +160,7 @@ class ConflictDetector(Component):
     def take_probed(self, exchange: Exchange, now: float) -> Address | None:
         """Return a free address that was probed in advance, if there is one for the client."""
         scope = exchange.policy.scope
-        is_probed = self.can_probe(exchange) or (exchange.request.giaddr and self._probes.can_ping_scope(scope))
+        is_probed = self.can_probe(exchange) or (exchange.relay and self._probes.can_ping_scope(scope))
         return self._probed.take(exchange.key, scope, now) if is_probed else None
 
     def probe_ahead(self, scope: ScopeNumber, now: float) -> None:

@@ -42,7 +42,7 @@ class DuplicateClientIds(Component):
         """Probe a lease that may be a cloned machine's, then call ``then``. Returns whether to wait for that."""
         if (
             self._is_certain(exchange, lease)
-            or exchange.request.giaddr
+            or exchange.relay
             or self._arp_probes.responder(lease.address, now) is not None
         ):
             return False

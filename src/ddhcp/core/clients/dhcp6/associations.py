@@ -1,6 +1,6 @@
-"""Run each IA of a DHCPv6 message through the DHCPv4 pipeline, and translate the outcome (RFC 8415 18.3).
+"""Run each IA of a DHCPv6 message through the pipeline, and translate the outcome (RFC 8415 18.3).
 
-An offer is a DISCOVER; a Request, Renew or Rebind is a REQUEST of a client that selects, renews or rebinds. Where
+An IA asks for an offer, or selects, renews or rebinds a slot, just as a DHCPv4 client does an address. Where
 DHCPv4 sends a NAK and the client starts over, the old address gets a lifetime of 0 and a new one comes with it.
 """
 
@@ -11,15 +11,13 @@ from collections import OrderedDict
 from functools import partial
 from typing import Final
 
-from ....dhcp import constants as c4
 from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address
-from ....primitives.octets import OCTETS
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...definitions.slot_plan import SlotPlan
-from ...ipv6.binding import leased_field, read_binding
+from ...ipv6.binding import leased_field
 from ...ipv6.prefix import BITS, lease_text
 from ...ipv6.slots import slot_of
 from ...state.client_log import client_fields6
@@ -29,13 +27,12 @@ from ...state.internal_events import Continuation
 from ...state.lease import ASSIGNED, HELD, LEASED
 from ...state.limits import remember
 from ..admission.gate import Admission
-from ..exchange import Exchange, Translation
-from ..handlers.ack_nak import AckNakDecider
+from ..exchange import Exchange
 from ..handlers.discover import DiscoverHandler
 from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
 from ..subnets.client_policy import ClientPolicy
-from .client_policy import THIS_SERVER, Policies6
+from .client_policy import Policies6
 from .clones import Clones
 from .forwarded_grants import ForwardedGrants
 from .holders import Holders
@@ -45,60 +42,66 @@ from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
-_SELECTED: Final = THIS_SERVER.to_bytes(4, "big")
 _XID_BITS: Final = 24
-_ENCODED_NAME: Final = 4  # flag E of option 81
 
 
-class IaRequest(Translation):
-    """The DHCPv4 message that stands for one step of an IA. It passes the pipeline's answers to ``Associations``."""
+class IaExchange(Exchange):
+    """One step of an IA, named as in the decision log. It passes the pipeline's answers to ``Associations``."""
+
+    __slots__ = ("_association", "_owner", "_step", "_transaction")
 
     def __init__(
-        self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, kind: int
+        self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, step: str
     ) -> None:
         # Requests to peers are matched by xid and chaddr, and the parts of an IA have the same chaddr.
-        super().__init__(xid=transaction.request.xid | association.part << _XID_BITS, chaddr=association.chaddr)
-        self.options[c4.OPT_MESSAGE_TYPE] = OCTETS[kind]
+        xid = transaction.request.xid | association.part << _XID_BITS
+        super().__init__(association.identity, association.chaddr, xid, policy)
+        self.is_discover = step == "DISCOVER"
+        self.is_unicast = transaction.request.kind == c.RENEW
         self._owner = owner
         self._transaction = transaction
         self._association = association
-        self._policy = policy
-        self.record = b""  # what a grant stores as ``relay_info``
+        self._step = step
 
-    def exchange(self) -> Exchange | None:
-        transaction = self._transaction
-        if not self._owner.transactions.is_current(transaction):
-            return None
-        return self.new_exchange()
+    def name(self) -> bytes:
+        fqdn = self._transaction.request.fqdn
+        return fqdn.labels[0] if fqdn is not None and fqdn.labels else b""
 
-    def new_exchange(self) -> Exchange:
-        """Return the message as the pipeline takes it."""
-        is_renew = self._transaction.request.kind == c.RENEW  # like a unicast, it is meant for this server
-        return Exchange(self, self._policy, self._association.identity, 0, is_renew, self.record)
+    def fqdn_flags(self) -> int:
+        fqdn = self._transaction.request.fqdn
+        return -1 if fqdn is None else fqdn.effective_flags
 
-    def _is_awaited(self) -> bool:
-        return not self._association.is_done and self._owner.transactions.is_current(self._transaction)
-
-    def on_waiting(self) -> None:
-        self._association.is_waiting = True
-
-    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
-        if self._is_awaited():
-            self._owner.on_offer(self._transaction, self._association, address, lease_s, now)
-
-    def on_ack(self, address: Address, lease_s: int, now: float) -> None:
-        if self._is_awaited():
-            self._owner.forwarded_grants.note(address, self.chaddr, self.record, now)
-            self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
-
-    def on_nak(self, address: Address, now: float) -> None:
-        if self._is_awaited():
-            self._owner.on_nak(self._transaction, self._association, now)
+    def refreshed(self) -> Exchange | None:
+        return self if self._owner.transactions.is_current(self._transaction) else None
 
     def log_fields(self, address: Address) -> dict[str, object]:
         transaction, association = self._transaction, self._association
         text = self._owner.text_of(association, address) if address else "-"
         return client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
+
+    def _is_awaited(self) -> bool:
+        return not self._association.is_done and self._owner.transactions.is_current(self._transaction)
+
+    def on_waiting(self, is_new: bool) -> None:
+        self._association.is_waiting = True
+        if is_new:
+            self._owner.on_waiting(self)
+
+    def on_offer(self, address: Address, lease_s: int, now: float) -> None:
+        if self._is_awaited():
+            self._owner.on_offer(self._transaction, self._association, address, lease_s, now)
+
+    def on_ack(self, address: Address, lease_s: int, is_rapid: bool, now: float) -> None:
+        if self._is_awaited():
+            self._owner.forwarded_grants.note(address, self.chaddr, self.relay_info, now)
+            self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
+
+    def on_nak(self, reason: str, text: bytes, now: float) -> None:
+        if self._is_awaited():
+            self._owner.on_nak(self._transaction, self._association, now)
+
+    def on_ignored(self, reason: str, address: Address, now: float) -> None:
+        self._owner.on_ignored(self, self._step, reason, address, now)
 
 
 class Associations(Component):
@@ -106,7 +109,7 @@ class Associations(Component):
 
     def __init__(
         self, state: State, authority: Authority, termination: Termination, admission: Admission,
-        discovers: DiscoverHandler, requests: RequestHandler, ack_nak: AckNakDecider,
+        discovers: DiscoverHandler, requests: RequestHandler,
         release_decline: ReleaseDeclineHandler, policies: Policies6, pools: PoolChoice, transactions: Transactions,
         forwarded_grants: ForwardedGrants, holders: Holders, prefixes: LinkPrefixes,
     ) -> None:  # fmt: skip
@@ -116,7 +119,6 @@ class Associations(Component):
         self._admission = admission
         self._discovers = discovers
         self._requests = requests
-        self._ack_nak = ack_nak
         self._release_decline = release_decline
         self._policies = policies
         self._pools = pools
@@ -169,8 +171,6 @@ class Associations(Component):
                 self._request(transaction, association, lease.address, now, is_selecting=False)
             else:
                 self._replace(transaction, association, now)
-        elif slot is None and self._slots.run_at(slot_of(chosen.address, chosen.length)) is not None:
-            self.on_nak(transaction, association, now)  # its slot stands for another address
         else:
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
@@ -181,7 +181,7 @@ class Associations(Component):
         """
         lease = self._leases.in_scope(HOME_SCOPE, association.identity, association.chaddr)  # it is in no pool
         if lease is not None and lease.state is LEASED:
-            address = read_binding(lease.identity, lease.relay_info).address
+            address = lease.binding6.address
             number = self._slots.subnet_at(address)
             is_retired = number is not None and self._slots.subnets[number].is_retired
             if is_retired and all(each.address != address for each in association.ia.leases):
@@ -203,16 +203,11 @@ class Associations(Component):
         lease = self._leases.at(slot)
         return lease is not None and lease.state in ASSIGNED and lease.chaddr == association.chaddr
 
-    def _message(
-        self, transaction: Transaction, association: Association, kind: int, pool: int, reserved: Address | None
-    ) -> IaRequest:
+    def _exchange(
+        self, transaction: Transaction, association: Association, step: str, pool: int, reserved: Address | None
+    ) -> IaExchange:
         policy = self._policies.for_pipeline(transaction.client, pool, reserved)
-        message = IaRequest(self, transaction, association, policy, kind)
-        fqdn = transaction.request.fqdn
-        if fqdn is not None:
-            name = b"".join([bytes((len(label),)) + label for label in fqdn.labels]) + bytes(fqdn.is_complete)
-            message.options[c4.OPT_FQDN] = bytes((fqdn.flags | _ENCODED_NAME, 0, 0)) + name
-        return message
+        return IaExchange(self, transaction, association, policy, step)
 
     def _allocate(self, transaction: Transaction, association: Association, hint: Address, now: float) -> None:
         reserved = self._pools.reserved(transaction, association)
@@ -221,10 +216,8 @@ class Associations(Component):
             self._refuse(transaction, association, unavailable(association), now)
             return
         association.pool, association.attempts = pool, max(1, association.attempts)
-        message = self._message(transaction, association, c4.DISCOVER, pool, reserved)
-        if hint:
-            message.options[c4.OPT_REQUESTED_ADDRESS] = hint.to_bytes(4, "big")
-        exchange = message.new_exchange()
+        exchange = self._exchange(transaction, association, "DISCOVER", pool, reserved)
+        exchange.requested = hint or None
         if not self._context.stopping and self._admission.check_rate(exchange, "discover-rate", now):
             self._discovers.handle(exchange, now)
 
@@ -249,16 +242,15 @@ class Associations(Component):
             return
         reserved = self._pools.reserved(transaction, association)
         association.pool = self._pools.for_slot(transaction, association, slot, reserved)
-        message = self._message(transaction, association, c4.REQUEST, association.pool, reserved)
+        exchange = self._exchange(transaction, association, "REQUEST", association.pool, reserved)
         if self._slots.run_at(slot) is not None:
             address, length = self._slots.leased_at(slot)
-            message.record = leased_field(address, length) + transaction.location
+            exchange.relay_info = leased_field(address, length) + transaction.location
         if is_selecting:
-            message.options[c4.OPT_SERVER_ID] = _SELECTED
-            message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")
+            exchange.is_selecting, exchange.requested = True, slot
         else:
-            message.ciaddr = slot
-        self._requests.handle(message.new_exchange(), now)
+            exchange.in_use = slot
+        self._requests.handle(exchange, now)
 
     def _replace(self, transaction: Transaction, association: Association, now: float) -> None:
         """Find another address for an IA that has none or may not keep its own."""
@@ -334,6 +326,18 @@ class Associations(Component):
             association.withdrawn = [self._withdrawn(association, each, now) for each in _named(association.ia)]
         self._context.internal_events.append(Continuation(partial(self._replace, transaction, association)))
 
+    def on_waiting(self, exchange: IaExchange) -> None:
+        """Log that an IA has begun to wait for a free address."""
+        self._context.log_client(logging.INFO, "client-waiting", exchange.log_fields(NO_ADDRESS), link=exchange.link)
+
+    def on_ignored(self, exchange: IaExchange, step: str, reason: str, slot: Address, now: float) -> None:
+        """Count and log why a step of an IA gets no answer."""
+        self._context.count(f"dhcp6.drop.{reason}")
+        self._decisions.note(exchange.chaddr, now, step, "ignored", reason, slot)
+        self._decisions.note_name(exchange.chaddr, exchange.name())
+        fields = exchange.log_fields(slot)
+        self._context.log_client(logging.INFO, "client-ignored", fields, reason=reason, link=exchange.link)
+
     # --- messages that end bindings -----------------------------------------------------------------
 
     def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
@@ -343,15 +347,13 @@ class Associations(Component):
             for named in _named(each.ia)[:1] if lease is None or lease.state not in HELD else ():
                 self.holders.count(transaction, each, slot_of(named.address, named.length))
             if lease is not None:
-                message = self._message(transaction, each, c4.REQUEST, self._slots.pool_at(lease.address), None)
+                exchange = self._exchange(transaction, each, "REQUEST", self._slots.pool_at(lease.address), None)
                 for named in _named(each.ia)[:1]:
-                    message.options[c4.OPT_REQUESTED_ADDRESS] = slot_of(named.address, named.length).to_bytes(4, "big")
-                self._ack_nak.withdraw_offer(message.new_exchange())
+                    exchange.requested = slot_of(named.address, named.length)
+                self._requests.on_other_server_chosen(exchange)
             self._decisions.note(each.chaddr, now, "REQUEST", "ignored", "other-server-chosen")
 
-    def give_back(
-        self, transaction: Transaction, association: Association, lease: IaLease, kind: int, now: float
-    ) -> bool:
+    def give_back(self, transaction: Transaction, association: Association, lease: IaLease, now: float) -> bool:
         """Release or decline an address or prefix. Returns False if it is known not to be bound to the IA."""
         slot, pool = slot_of(lease.address, lease.length), self._context.pool
         if slot not in pool:
@@ -362,13 +364,14 @@ class Associations(Component):
             return False
         if self._is_at_other_machine(transaction, slot):
             return False
-        message = self._message(transaction, association, kind, self._slots.pool_at(slot), None)
-        if kind == c4.RELEASE:
-            message.ciaddr = slot
-            self._release_decline.on_release(message.new_exchange(), transaction.event.waited_s, now)
+        step = "RELEASE" if transaction.request.kind == c.RELEASE else "DECLINE"
+        exchange = self._exchange(transaction, association, step, self._slots.pool_at(slot), None)
+        if transaction.request.kind == c.RELEASE:
+            exchange.in_use = slot
+            self._release_decline.on_release(exchange, transaction.event.waited_s, now)
         else:
-            message.options[c4.OPT_REQUESTED_ADDRESS] = slot.to_bytes(4, "big")
-            self._release_decline.on_decline(message.new_exchange(), now)
+            exchange.requested = slot
+            self._release_decline.on_decline(exchange, now)
         return True
 
     def _is_at_other_machine(self, transaction: Transaction, slot: Address) -> bool:
@@ -376,7 +379,7 @@ class Associations(Component):
         lease = self._leases.at(slot)
         if lease is None or lease.state not in HELD or transaction.request.relays or not transaction.event.mac:
             return False
-        held = read_binding(lease.identity, lease.relay_info)
+        held = lease.binding6
         return not held.is_relayed and held.mac not in (b"", transaction.event.mac)
 
 

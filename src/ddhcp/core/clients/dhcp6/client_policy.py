@@ -22,7 +22,6 @@ from ..classification.client_classes import Classifier
 from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
-THIS_SERVER: Final = 1  # in place of option 54
 # An IA gets one lease of each group of pools: global addresses, unique local ones, and those of each followed prefix.
 # The group of delegated prefixes is the option code of IA_PD.
 GLOBAL: Final = c.OPT_IA_NA
@@ -212,7 +211,7 @@ class Policies6(Component):
             policy = client.policies[pool, reserved] = ClientPolicy(
                 link=ClientLink(client.link.name, NO_ADDRESS, 0, client.link.mac),
                 scope=ScopeNumber(self._leases.plan.ipv4_scopes + pool), network=Network(Address(FIRST_SLOT)), source=0,
-                server_id=THIS_SERVER, options=_NO_OPTIONS, options_with_nul=_NO_OPTIONS, lease_s=terms.valid_s,
+                server_id=0, options=_NO_OPTIONS, options_with_nul=_NO_OPTIONS, lease_s=terms.valid_s,
                 min_s=terms.valid_s, max_s=terms.valid_s, next_server=0, boot_file=b"", server_name=b"",
                 broadcast=Broadcast.AS_ASKED, v6only=False, domain=terms.domain,
                 reservation=host, reserved=reserved, denied="",

@@ -12,7 +12,6 @@ from ....primitives.identifiers import Address
 from ...address_set import AddressSet, Span, addresses_between
 from ...bindings.address_space import AddressSpace
 from ...definitions.slot_plan import SlotPlan
-from ...ipv6.binding import read_binding
 from ...ipv6.prefix import BITS
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
@@ -66,7 +65,7 @@ class FormerPrefixes(Component):
                 continue
             for lease in self._leases.in_block(index):
                 if lease.state in HELD and slots.run_at(lease.address) is None:
-                    binding = read_binding(lease.identity, lease.relay_info)
+                    binding = lease.binding6
                     if binding.is_prefix:
                         found.append((binding.address, binding.address | ((1 << (BITS - binding.length)) - 1)))
         return AddressSet(found)

@@ -6,7 +6,6 @@ from collections import OrderedDict
 from typing import Final
 
 from ....primitives.identifiers import Address
-from ...ipv6.binding import read_binding
 from ...records import StoredLease
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, HELD
@@ -55,7 +54,7 @@ class Holders(Component):
         """Count the stored leases of slots."""
         for row in rows[-MAX_COUNTED:]:
             if row.state == "leased":
-                binding = read_binding(row.identity, row.relay_info)
+                binding = row.binding6
                 self._of_duids.add(binding.duid, row.identity, row.address)
                 if binding.mac:
                     self._of_devices.add(binding.mac, row.identity, row.address)

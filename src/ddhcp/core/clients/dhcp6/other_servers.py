@@ -28,16 +28,19 @@ class OtherServers(Component):
         """Look at a Request that names another server."""
         request = transaction.request
         named = [each for ia in request.ias for each in ia.leases if each.address and each.length]
-        if named and not any(map(self._may_be_from_peer, named)) and self._reports.allows(request.server_id, now):
+        is_foreign = bool(named) and not any(self._may_be_from_peer(each, now) for each in named)
+        if is_foreign and self._reports.allows(request.server_id, now):
             self._context.log(
                 logging.WARNING, "dhcp6-foreign-server", server=request.server_id.hex(":"),
                 address=lease_text(named[0].address, named[0].length), mac=mac_text(transaction.mac) or "-",
                 link=transaction.event.link,
             )  # fmt: skip
 
-    def _may_be_from_peer(self, lease: IaLease) -> bool:
+    def _may_be_from_peer(self, lease: IaLease, now: float) -> bool:
         slot, pool = slot_of(lease.address, lease.length), self._context.pool
         if self._leases.plan.scope_at(slot) is None:
             return any(peer.serves(slot) for peer in self._peers.partners.values())
+        if self._narrow.is_left_to_them(pool.index_of(slot), now):
+            return True
         is_claimed = self._table.get(pool.index_of(slot)) is not None or self._leases.has_block(pool.index_of(slot))
         return bool(self._peers) and (is_claimed or self._leases.plan.reservation(slot) is not None)

@@ -8,7 +8,6 @@ from ....dhcp6 import Ia
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address, ScopeNumber
 from ...definitions.slot_plan import SlotPlan
-from ...ipv6.binding import read_binding
 from ...ipv6.prefix import lease_text
 from ...membership.subnet_exchange import SubnetExchange
 from ...state.client_log import client_fields6
@@ -39,7 +38,7 @@ class PoolChoice(Component):
             return None
         holder = self._leases.at(slot)
         if holder is not None and holder.state in ASSIGNED:
-            if read_binding(holder.identity, b"").duid == transaction.duid:
+            if holder.binding6.duid == transaction.duid:
                 return slot if holder.identity == association.identity else None
             if self._needs_other_pool(transaction, association, holder):
                 return None

@@ -13,7 +13,7 @@ from typing import Final
 
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address
-from ...ipv6.binding import ia_chaddr, ia_identity, leased_field, read_binding
+from ...ipv6.binding import ia_chaddr, ia_identity, leased_field
 from ...ipv6.holder import around
 from ...ipv6.prefix import ANY_LINK, BITS
 from ...ipv6.slots import slot_of
@@ -64,7 +64,7 @@ class Registrations(Component):
         for slot in (*held, *client.reserved.values()):
             lease = self._leases.at(slot)
             if lease is not None and lease.state in HELD:
-                binding = read_binding(lease.identity, lease.relay_info)
+                binding = lease.binding6
                 if binding.duid == transaction.duid and address in around(binding.address, binding.length):
                     return True
         return False
@@ -95,7 +95,7 @@ class Registrations(Component):
     def restore(self, rows: Iterable[StoredLease], now: float) -> None:
         """Take over the registrations of an earlier run."""
         for row in rows:
-            self._add(row, read_binding(row.identity, row.relay_info).mac or row.identity, now)
+            self._add(row, row.binding6.mac or row.identity, now)
 
     def _add(self, row: StoredLease, device: bytes, now: float) -> None:
         self._remove(row.address)
@@ -132,7 +132,7 @@ class Registrations(Component):
         """Note a change, and return its log fields."""
         if len(self._changes) < 2 * MAX_REGISTERED:  # for a driver that never takes them
             self._changes.append(row)
-        binding = read_binding(row.identity, row.relay_info)
+        binding = row.binding6
         return client_fields6(binding.text, binding.duid, 0, binding.mac)
 
     @property

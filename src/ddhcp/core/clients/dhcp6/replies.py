@@ -15,7 +15,7 @@ from ...outbox import GRANTED6
 from ...policy import INFINITE_LEASE_S
 from ...state.client_log import client_fields6
 from ...state.component import Component, State
-from ..replies import configured_timers
+from ..replies4 import configured_timers
 from .client_policy import Policies6, Terms
 from .link_prefixes import LinkPrefixes
 from .retries import UNSERVED_RETRY_S, Retries

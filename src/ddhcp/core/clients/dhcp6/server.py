@@ -285,12 +285,11 @@ class Server6(Component):
             self._replies.registration(transaction)
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
-        kind = c4.RELEASE if transaction.request.kind == c.RELEASE else c4.DECLINE
         statuses: dict[tuple[int, int], int] = {}  # by IA, which may be in two groups
         for each in transaction.associations:
-            if kind == c4.DECLINE and each.ia.kind != c.OPT_IA_NA:
+            if transaction.request.kind == c.DECLINE and each.ia.kind != c.OPT_IA_NA:
                 continue  # only addresses are declined (RFC 8415 18.2.8)
-            ended = [x for x in each.ia.leases if self.associations.give_back(transaction, each, x, kind, now)]
+            ended = [x for x in each.ia.leases if self.associations.give_back(transaction, each, x, now)]
             key = each.ia.kind, each.ia.iaid
             statuses[key] = c.STATUS_SUCCESS if ended else statuses.get(key, c.STATUS_NO_BINDING)
         ias = [Ia(key[0], key[1], status=status) for key, status in statuses.items()]

@@ -1,4 +1,4 @@
-"""Assemble the DHCPv6 server on top of the DHCPv4 pipeline."""
+"""Assemble the DHCPv6 server on top of the pipeline."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from ...membership.subnet_exchange import SubnetExchange
 from ...state.component import State
 from ..admission.gate import Admission
 from ..admission.load_balancing import LoadBalancer
-from ..handlers.ack_nak import AckNakDecider
 from ..handlers.discover import DiscoverHandler
 from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
@@ -30,14 +29,14 @@ from .transactions import Transactions
 def make_server(
     state: State, subnet_exchange: SubnetExchange, authority: Authority, address_space: AddressSpace,
     load_balancer: LoadBalancer, admission: Admission, discovers: DiscoverHandler, requests: RequestHandler,
-    ack_nak: AckNakDecider, release_decline: ReleaseDeclineHandler, granting: Granting, termination: Termination,
+    release_decline: ReleaseDeclineHandler, granting: Granting, termination: Termination,
 ) -> Server6:  # fmt: skip
     """Build the DHCPv6 components of a node."""
     policies = Policies6(state)
     prefixes = LinkPrefixes(state)
     replies = Replies6(state, policies, prefixes)
     associations = Associations(
-        state, authority, termination, admission, discovers, requests, ack_nak, release_decline, policies,
+        state, authority, termination, admission, discovers, requests, release_decline, policies,
         PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
         Holders(state), prefixes,
     )  # fmt: skip

@@ -31,13 +31,6 @@ class AckNakDecider(Component):
         self._committer = committer
         self._replies = replies
 
-    def is_selected(self, exchange: Exchange, now: float) -> bool:
-        """Return whether a client in the SELECTING state chose this server, and withdraw the offer if it did not."""
-        is_selected = self._admission.admit_selection(exchange, now)
-        if not is_selected:
-            self.withdraw_offer(exchange)
-        return is_selected
-
     def withdraw_offer(self, exchange: Exchange) -> None:
         """Free the address that was offered to a client which has chosen another server."""
         if not self._is_lent(exchange):
@@ -46,14 +39,14 @@ class AckNakDecider(Component):
     def _is_lent(self, exchange: Exchange) -> bool:
         """Return whether a partner offered the address that this node holds for the client, and will ask for it."""
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
-        return lease is not None and lease.address == exchange.request.requested_address and self._context.has_partner
+        return lease is not None and lease.address == exchange.requested and self._context.has_partner
 
     def implied_address(self, exchange: Exchange, now: float) -> Address:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and lease.state in ACTIVE:
             return lease.address
-        self._replies.ignore(exchange.request, exchange.link, "request-without-address", now)
+        exchange.on_ignored("request-without-address", NO_ADDRESS, now)
         return NO_ADDRESS
 
     def refuse_misfit(
@@ -64,7 +57,7 @@ class AckNakDecider(Component):
         Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
         """
         if refusal is Refusal.PARTNER_DIFFERS:
-            self._replies.ignore(exchange.request, exchange.link, refusal.value, now, address)
+            exchange.on_ignored(refusal.value, address, now)
             return
         is_foreign_network = address not in exchange.policy.network or address in self._context.pool
         may_refuse = self._context.config.policy.authoritative and (is_foreign_network or occasion is RENEWING)
@@ -104,19 +97,13 @@ class AckNakDecider(Component):
             holder = holder if exchange.owns(holder) else self._committer.cancel_offer(holder)
         if not self._is_admitted(exchange, address, holder, now):
             return
-        cached = exchange.renewal
-        is_repeat = (
-            cached is not None
-            and cached.answer is not None
-            and holder is not None
-            and holder.hostname == cached.hostname
-        )
+        is_repeat = holder is not None and exchange.repeats(holder)
         lease_s = self._committer.lease_time_s(exchange, address)
         if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _is_admitted(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
         """Apply the rate limit, except for a bound address and for a client that renews its last one."""
-        if holder is not None and (is_taken(holder.state) or (exchange.request.ciaddr and exchange.owns(holder))):
+        if holder is not None and (is_taken(holder.state) or (exchange.in_use and exchange.owns(holder))):
             return True
         return self._admission.check_rate(exchange, "request-rate", now, address)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from ....dhcp import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
@@ -40,11 +39,11 @@ class DiscoverHandler(Component):
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer an admitted DISCOVER, first asking peers if the client may have a lease elsewhere."""
-        policy, hint = exchange.policy, exchange.request.requested_address
+        policy, hint = exchange.policy, exchange.requested
         reservation = self._leases.plan.reservation(hint) if hint is not None else None
         if reservation is not None and reservation is not policy.reservation:
-            del exchange.request.options[c.OPT_REQUESTED_ADDRESS]  # reserved for another host
-        if policy.v6only and c.OPT_IPV6_ONLY in exchange.request.options.get(c.OPT_PARAMETER_LIST, b""):
+            exchange.requested = None  # reserved for another host
+        if policy.v6only and exchange.prefers_ipv6_only():
             self._offers.offer_ipv6_only(exchange, now)
             return
         lease = self._leases.in_scope(policy.scope, exchange.key, exchange.chaddr)
@@ -61,23 +60,21 @@ class DiscoverHandler(Component):
                 return
         has_local_lease = lease is not None and lease.state in ASSIGNED
         if not has_local_lease and self._awaits_adoption(exchange, now):
-            requested = exchange.request.requested_address or NO_ADDRESS
+            requested = exchange.requested or NO_ADDRESS
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", requested)
             return
         if hint and lease is None and self._wishes.await_claim(exchange, hint, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "claiming", hint)
             return
-        if not has_local_lease and self._lookup.find_lease(
-            exchange.request, exchange.link, exchange.key, exchange.policy.scope, now
-        ):
-            requested = exchange.request.requested_address or NO_ADDRESS
+        if not has_local_lease and self._lookup.find_lease(exchange, exchange.policy.scope, now):
+            requested = exchange.requested or NO_ADDRESS
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", requested)
             return
         self._offers.offer_own(exchange, now)
 
     def _awaits_adoption(self, exchange: Exchange, now: float) -> bool:
         """Return whether the client waits for a node to take over the ownerless block of its previous address."""
-        for address in self._lookup.known_addresses(exchange.request, exchange.key, exchange.policy.scope, now):
+        for address in self._lookup.known_addresses(exchange, exchange.policy.scope, now):
             index = self._context.pool.index_of(address)
             if self._exchanges.await_adoption(index, exchange, now):
                 return True

@@ -16,7 +16,7 @@ from ...policy import INFINITE_LEASE_S
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
-from ..replies import ReplySender, timers_s
+from ..replies4 import Replies4, timers_s
 from ..subnets.client_policy import PolicyResolver
 
 _CHADDR_SIZE: Final = 16
@@ -27,7 +27,7 @@ MAX_ASSOCIATED: Final = 64  # addresses in option 92; more would not fit the dat
 class LeaseQueryHandler(Component):
     """Answers lease queries from the local table; other addresses get DHCPLEASEUNKNOWN (RFC 4388 6.4.2)."""
 
-    def __init__(self, state: State, authority: Authority, policies: PolicyResolver, replies: ReplySender) -> None:
+    def __init__(self, state: State, authority: Authority, policies: PolicyResolver, replies: Replies4) -> None:
         super().__init__(state)
         self._authority = authority
         self._policies = policies

@@ -13,8 +13,6 @@ from ...state.component import Component, State
 from ...state.lease import HELD, is_held_by
 from ..allocation.allocator import Allocator
 from ..exchange import Exchange
-from ..replies import ReplySender
-from ..subnets.client_policy import PolicyResolver
 
 MAX_RELEASE_DELAY_S: Final = 0.1  # if a RELEASE was queued for longer, a replica may have renewed the lease since
 
@@ -28,33 +26,28 @@ class ReleaseDeclineHandler(Component):
         authority: Authority,
         termination: Termination,
         release_forwarding: ReleaseForwarding,
-        policies: PolicyResolver,
         allocator: Allocator,
-        replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._authority = authority
         self._termination = termination
         self._release_forwarding = release_forwarding
-        self._policies = policies
         self._allocator = allocator
-        self._replies = replies
 
     def on_release(self, exchange: Exchange, waited_s: float, now: float) -> None:
         """Release a client's lease. ``waited_s``: how long the message was queued."""
-        request = exchange.request
-        address = request.ciaddr
-        if address not in self._context.pool or self._policies.names_other_server(request, exchange.policy):
-            self._replies.ignore(request, exchange.link, "release-of-no-lease", now, address)
+        address = exchange.in_use
+        if address not in self._context.pool:
+            exchange.on_ignored("release-of-no-lease", address, now)
             return
         owner = self._authority.node_for(address, now)
         if owner:
             self._decisions.note(exchange.chaddr, now, "RELEASE", "asking", "other-node", address)
-            self._release_forwarding.release(request, exchange.key, owner, now)
+            self._release_forwarding.release(exchange, owner, now)
             return
         lease = self._leases.at(address)
         if lease is None or lease.state not in HELD or not is_held_by(lease, exchange.key, exchange.chaddr):
-            self._replies.ignore(request, exchange.link, "release-of-no-lease", now, address)
+            exchange.on_ignored("release-of-no-lease", address, now)
             return
         self._decisions.note(exchange.chaddr, now, "RELEASE", "ended", "", address)
         self._termination.release(address, now, is_relayed=waited_s > MAX_RELEASE_DELAY_S)
@@ -65,20 +58,19 @@ class ReleaseDeclineHandler(Component):
         self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def _decline(self, exchange: Exchange, now: float) -> None:
-        request = exchange.request
-        address = request.requested_address or NO_ADDRESS
-        if address not in self._context.pool or self._policies.names_other_server(request, exchange.policy):
-            self._replies.ignore(request, exchange.link, "decline-of-no-lease", now, address)
+        address = exchange.requested or NO_ADDRESS
+        if address not in self._context.pool:
+            exchange.on_ignored("decline-of-no-lease", address, now)
             return
         owner = self._authority.node_for(address, now)
         if owner:
             self._decisions.note(exchange.chaddr, now, "DECLINE", "asking", "other-node", address)
             self._release_forwarding.forward(
-                Surrender(address, request.xid, exchange.chaddr, exchange.key, is_declined=True), owner, now
+                Surrender(address, exchange.xid, exchange.chaddr, exchange.key, is_declined=True), owner, now
             )
             return
         if not self._termination.may_decline(address, exchange.key, exchange.chaddr, now):
-            self._replies.ignore(request, exchange.link, "decline-of-no-lease", now, address)
+            exchange.on_ignored("decline-of-no-lease", address, now)
             return
         self._decisions.note(exchange.chaddr, now, "DECLINE", "ended", "", address)
         self._termination.decline(address, now)

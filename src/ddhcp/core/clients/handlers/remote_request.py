@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from ....primitives.identifiers import Address, NodeIdentity
 from ...ownership.ownership import Ownership
+from ...roaming.outcomes import RenewalAnswered
 from ...roaming.request_forwarding import Forwarding
 from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.internal_events import RenewalAnswered
 from ..admission.gate import Admission
 from ..allocation.commit import LeaseCommitter
 from ..allocation.wished_blocks import WishedBlocks
@@ -41,14 +41,14 @@ class RemoteRequests(Component):
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
             self._forwarding.forward_request(
-                exchange.request, exchange.link, address, self._committer.lease_time_s(exchange, address), owner, now
+                exchange, address, self._committer.lease_time_s(exchange, address), owner, now
             )
 
     def find_owner(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
         index, lease_s = (
             self._context.pool.index_of(address),
-            exchange.policy.lease_time_s(exchange.request.lease_time_s),
+            exchange.lease_time_s(),
         )
         # A peer can confirm an address for an offer although the announcement of its block is late or was lost.
         is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
@@ -56,9 +56,7 @@ class RemoteRequests(Component):
         if is_selecting and not may_get_owner and not self._leases.has_block(index):
             if not self._awaits_claim(exchange, address, now):
                 self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
-        elif not is_selecting and self._forwarding.forward_to_replicas(
-            exchange.request, exchange.link, address, lease_s, now
-        ):
+        elif not is_selecting and self._forwarding.forward_to_replicas(exchange, address, lease_s, now):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
         else:
             self._without_owner(exchange, address, now)
@@ -76,7 +74,7 @@ class RemoteRequests(Component):
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
         is_new_here = is_authoritative and self._ownership.is_unowned(index, now)
-        if is_new_here and not exchange.request.ciaddr:
+        if is_new_here and not exchange.in_use:
             # The client has probably moved here from another network with the same prefix.
             self._replies.nak(exchange, "no-owner", address, now)
             return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from ....primitives.identifiers import NO_ADDRESS, Address
+from ....primitives.identifiers import Address
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
 from ...bindings.eligibility import (
@@ -19,8 +19,8 @@ from ...bindings.eligibility import (
     is_renewal,
 )
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
+from ...roaming.outcomes import ClientLocated, RenewalAnswered
 from ...state.component import Component, State
-from ...state.internal_events import ClientLocated, RenewalAnswered
 from ..allocation.reservation_moves import ReservationMoves
 from ..exchange import Exchange, Exchanges
 from .ack_nak import AckNakDecider
@@ -54,17 +54,15 @@ class RequestHandler(Component):
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer a REQUEST from a client in the SELECTING, INIT-REBOOT, RENEWING or REBINDING state."""
-        request = exchange.request
-        is_selecting, wanted = request.server_identifier is not None, request.requested_address
-        address = request.ciaddr if wanted is None else wanted
-        if is_selecting:
-            if not self._ack_nak.is_selected(exchange, now):
-                return
-            request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
+        address, is_selecting = exchange.requested or exchange.in_use, exchange.is_selecting
         if not address:
             address, is_selecting = self._ack_nak.implied_address(exchange, now), False
         if address:
             self._check(address, SELECTING if is_selecting else _occasion(exchange), exchange, now)
+
+    def on_other_server_chosen(self, exchange: Exchange) -> None:
+        """Withdraw the offer to a client that has selected another server."""
+        self._ack_nak.withdraw_offer(exchange)
 
     def _check(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         """Move the client if another address is reserved for it, else decide about ``address``."""
@@ -118,20 +116,20 @@ class RequestHandler(Component):
 
     def reserved_located(self, exchange: Exchange, event: ClientLocated, now: float) -> None:
         """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
-        address = exchange.request.requested_address or exchange.request.ciaddr
-        is_to_move = event.address is not None and not (event.is_held and exchange.request.ciaddr)
+        address = exchange.requested or exchange.in_use
+        is_to_move = event.address is not None and not (event.is_held and exchange.in_use)
         if not is_to_move or not self._moves.move(exchange, address, now):
             self._decide(address, _occasion(exchange), exchange, now)
 
     def owner_answered(self, event: RenewalAnswered, now: float) -> None:
         """Resume a forwarded REQUEST with the owner's decision."""
-        exchange = self._exchanges.resumed(event.request, event.link)
+        exchange = self._exchanges.resumed(event.request)
         if exchange is not None:
             self._remote.owner_answered(exchange, event, now)
 
 
 def _occasion(exchange: Exchange) -> Occasion:
     """Return the state of a client whose REQUEST selects no server."""
-    if not exchange.request.ciaddr:
+    if not exchange.in_use:
         return REBOOTING
-    return RENEWING if exchange.is_unicast and not exchange.request.giaddr else REBINDING
+    return RENEWING if exchange.is_unicast and not exchange.relay else REBINDING

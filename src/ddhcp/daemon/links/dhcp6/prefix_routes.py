@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Final
 
 from ....core import effects as f
-from ....core.ipv6.binding import Binding6, read_binding
+from ....core.ipv6.binding import Binding6
 from ....core.ipv6.prefix import lease_text
 from ....core.ipv6.slots import slot_of
 from ....core.policy import Policy
@@ -91,7 +91,7 @@ class PrefixRoutes:
         if row.address < FIRST_SLOT:
             return
         self._note_slot(row.address)
-        binding = read_binding(row.identity, row.relay_info)
+        binding = row.binding6
         if binding.is_prefix:
             self._due[binding.address, binding.length] = None
 
@@ -159,7 +159,7 @@ class PrefixRoutes:
         """Return the binding of a prefix while it is leased, and look again when it is due to expire."""
         slot = slot_of(*destination)
         row = self._lease_at(slot)
-        binding = read_binding(row.identity, row.relay_info) if row is not None and row.state in _HELD else None
+        binding = row.binding6 if row is not None and row.state in _HELD else None
         if row is None or binding is None or (binding.address, binding.length) != destination:
             if self._held.get(slot) == destination:
                 del self._held[slot]

@@ -1,0 +1,54 @@
+"""Who wants an address, and what that client asks for, in the terms that DHCPv4 and DHCPv6 have in common."""
+
+from __future__ import annotations
+
+from ...primitives.identifiers import Address, ScopeNumber
+from ..identity.peer import Peer
+from ..policy import Reservation
+from ..state.lease import Lease, belongs
+
+
+class Applicant:
+    """A client that wants an address."""
+
+    __slots__ = ("chaddr", "key", "lease_s", "peer", "reservation", "scope")
+
+    def __init__(
+        self,
+        key: bytes,
+        chaddr: bytes,
+        scope: ScopeNumber,
+        reservation: Reservation | None,
+        lease_s: int,
+        peer: Peer | None,
+    ) -> None:
+        self.key = key  # its identity
+        self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
+        self.scope = scope  # the scope that serves it
+        self.reservation = reservation  # the one that it matches
+        self.lease_s = lease_s  # its default lease time
+        self.peer = peer  # the node that received its message, None for this one
+
+    def owns(self, lease: Lease | None) -> bool:
+        """Return whether ``lease``, in any state, is this client's."""
+        return lease is not None and belongs(lease, self.key, self.chaddr)
+
+
+class ClientRequest(Applicant):
+    """A client's request to this node: a DHCPv4 message, or one step of an IA of a DHCPv6 message."""
+
+    __slots__ = ("in_use", "is_discover", "is_selecting", "requested", "xid")
+
+    xid: int  # together with ``chaddr``, it matches a peer's reply to this request
+    in_use: Address  # the address that the client says it is using, or 0
+    requested: Address | None  # the address that it would like to have, or declines
+    is_discover: bool  # it wants an offer
+    is_selecting: bool  # it accepts an offer
+
+    def name(self) -> bytes:
+        """Return the client's raw host name, b"" if it sent none."""
+        raise NotImplementedError
+
+    def fqdn_flags(self) -> int:
+        """Return which DNS updates the client wants, as the flags of option 81; -1 if it does not say."""
+        raise NotImplementedError

@@ -1,0 +1,36 @@
+"""Translate the slots of ddhcp 0.4, which have 32 bits: the low halves of today's.
+
+Pools whose low halves coincide shared their slots in that version, so not every narrow slot has one translation.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...primitives.identifiers import HIGH_HALF, LOW_HALF, Address
+from ..address_set import Span
+from ..pool import FIRST_SLOT, Pool
+
+_BUCKET_BITS: Final = 16
+
+
+def is_narrow(address: int) -> bool:
+    """Return whether a number is a slot of ddhcp 0.4."""
+    return FIRST_SLOT <= address <= LOW_HALF
+
+
+class SlotsByLowHalf:
+    """Finds the slots of a pool by their low half."""
+
+    def __init__(self, pool: Pool) -> None:
+        self.pool = pool
+        self._spans: dict[int, list[Span]] = {}
+        for first, last in pool.more:
+            if first > LOW_HALF:
+                for bucket in range((first & LOW_HALF) >> _BUCKET_BITS, ((last & LOW_HALF) >> _BUCKET_BITS) + 1):
+                    self._spans.setdefault(bucket, []).append((first, last))
+
+    def find(self, low: int) -> list[Address]:
+        """Return the slots that ddhcp 0.4 knows under this number."""
+        near = self._spans.get(low >> _BUCKET_BITS, [])
+        return [Address(first & HIGH_HALF | low) for first, last in near if first <= first & HIGH_HALF | low <= last]

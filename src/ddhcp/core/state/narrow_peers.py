@@ -1,0 +1,93 @@
+"""Share the blocks of slots with peers that run ddhcp 0.4.
+
+Such a peer ignores the high halves in a message, and this node restores those that the peer omits. Where two blocks
+have one low half, the peer takes them for the same. This node then serves only the block that they already share.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex
+from ...swarm import without_high_halves
+from ...swarm.wide import per_message, renumber
+from ..compat.capabilities import has_narrow_slots
+from ..compat.narrow_slots import SlotsByLowHalf, is_narrow
+from .blocks import BlockTable
+from .context import Context
+from .peers import Peers
+from .replica_sets import ReplicaSets
+
+
+class NarrowPeers:
+    """Translates between this node's slots and the 32-bit slots of ddhcp 0.4."""
+
+    def __init__(self, context: Context, table: BlockTable, peers: Peers, replica_sets: ReplicaSets) -> None:
+        self._context = context
+        self._table = table
+        self._peers = peers
+        self._replica_sets = replica_sets
+        self._slots = SlotsByLowHalf(context.pool)
+
+    def are_present(self, now: float) -> bool:
+        """Return whether such a peer may be running. A partner counts until it is upgraded or retired."""
+        silence_s = self._context.silence_s
+        for peer in self._peers:
+            if has_narrow_slots(peer) and (peer.partner_address or Peers.active_until(peer, silence_s) > now):
+                return True
+        return False
+
+    def _find(self, low: int) -> list[Address]:
+        if self._slots.pool is not self._context.pool:
+            self._slots = SlotsByLowHalf(self._context.pool)
+        return self._slots.find(low)
+
+    def _is_in_use(self, slot: Address) -> bool:
+        index = self._context.pool.index_of(slot)
+        replicas = self._replica_sets.get(index)
+        return index in self._table.known or (replicas is not None and replicas.epoch != 0)
+
+    def widen(self, address: Address) -> Address:
+        """Return the slot that a narrow one stands for. Any other number, and one that is ambiguous, stays as it is."""
+        if not is_narrow(address):
+            return address
+        found = self._find(address)
+        if len(found) > 1:
+            found = [slot for slot in found if self._is_in_use(slot)]
+        return found[0] if len(found) == 1 else address
+
+    def _widen_index(self, index: BlockIndex) -> BlockIndex:
+        pool = self._context.pool
+        return pool.index_of(self.widen(pool.first_address(index))) if pool.is_index(index) else index
+
+    def widen_message(self, message: Any) -> Any:
+        """Return a peer's message with this node's slots in place of narrow ones."""
+        return renumber(message, self.widen, self._widen_index) if self._context.pool.has_slots else message
+
+    def is_left_to_them(self, index: BlockIndex, now: float) -> bool:
+        """Return whether this node must stay out of a block, because such a peer could not learn of its leases."""
+        if index <= LOW_HALF:
+            return False
+        first = self._context.pool.first_address(index)
+        return self.widen(Address(first & LOW_HALF)) != first and self.are_present(now)
+
+    def packets(
+        self, indices: Sequence[BlockIndex], limit: int, encode: Callable[[list[BlockIndex]], bytes], now: float
+    ) -> list[tuple[bytes, bool]]:
+        """Encode claims or inquiries, ``limit`` to a packet. Each packet comes with whether it is for ddhcp alone.
+
+        Classic nodes know only the home prefix, and ddhcp 0.4 needs its own copy of a packet with slots.
+        """
+        pool, found = self._context.pool, []
+        home = [index for index in indices if pool.is_home(index)]
+        beyond = [index for index in indices if not pool.is_home(index) and index <= LOW_HALF]
+        slots = [index for index in indices if index > LOW_HALF]
+        for group in (home, beyond, slots):
+            count = per_message(limit, group)
+            for start in range(0, len(group), count):
+                data = encode(group[start : start + count])
+                found.append((data, group is not home))
+                if group is slots and self.are_present(now):
+                    found.append((without_high_halves(data), True))
+        return found

@@ -1,0 +1,53 @@
+"""The migration to format 9: give each row of IPv6 the high half of its slot.
+
+A lease or a period of the history names its address. The other rows of a block follow its leases or, if it has none,
+the configured pool with that low half. Where there is no such pool, or several, the rows are deleted.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from typing import Final
+
+from ..core.compat.narrow_slots import SlotsByLowHalf
+from ..core.ipv6.binding import Binding6, read_binding
+from ..core.ipv6.holder import read_holder
+from ..core.ipv6.slots import slot_of
+from ..core.pool import FIRST_SLOT, Pool
+from ..primitives.identifiers import HIGH_HALF, LOW_HALF
+from .pool_change import BLOCK_TABLES, read_pool
+
+_NARROW: Final = f"between {FIRST_SLOT} and {LOW_HALF}"
+
+
+def widen_slots(db: sqlite3.Connection, pool: Pool | None) -> None:
+    """Rewrite the rows of narrow slots, within the caller's transaction. ``pool``: the configured one, with slots."""
+    db.create_function("slot_of_lease", 2, lambda low, info: _named_slot(low, read_binding(b"", info)))
+    db.create_function("slot_of_period", 2, lambda low, key: _named_slot(low, read_holder(key)))
+    db.execute(f"update lease set address = slot_of_lease(address, cast(relay_info as blob)) where address {_NARROW}")
+    db.execute(
+        "update past set address = slot_of_period(address, cast(mac as blob)) "
+        f"where typeof(address) = 'integer' and address {_NARROW}"
+    )
+    stored = read_pool(db)
+    block_mask = -stored[2] if stored is not None else -1
+    leased: dict[int, set[int]] = {}  # by the low half of a block: the high halves of its leases
+    for (slot,) in db.execute(f"select address from lease where address > {LOW_HALF}"):
+        leased.setdefault(slot & LOW_HALF & block_mask, set()).add(slot & HIGH_HALF)
+    configured = SlotsByLowHalf(pool) if pool is not None else None
+
+    def high_halves(low: int) -> set[int]:
+        found = configured.find(low) if configured is not None else []
+        return leased.get(low & block_mask) or ({found[0] & HIGH_HALF} if len(found) == 1 else set())
+
+    for table, key in (("lease", "address"), *((each, "first_address") for each in BLOCK_TABLES)):
+        rows = db.execute(f"select * from {table} where typeof({key}) = 'integer' and {key} {_NARROW}").fetchall()
+        db.execute(f"delete from {table} where {key} {_NARROW}")
+        for low, *rest in rows:
+            for high in high_halves(low):
+                db.execute(f"insert or ignore into {table} values (?{', ?' * len(rest)})", (high | low, *rest))
+
+
+def _named_slot(low: int, binding: Binding6) -> int:
+    slot = slot_of(binding.address, binding.length)
+    return slot if binding.address and slot & LOW_HALF == low else low

@@ -1,0 +1,113 @@
+"""The wide form of peer messages, for slots and the indices of their blocks, which have more than 32 bits.
+
+Each field keeps the low half of its number. The high halves follow the message, in the order of :func:`renumber`.
+A message without such a number has no high halves, so IPv4 does not pay for them.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import Any, Final
+
+from ..primitives.identifiers import HIGH_HALF, LOW_HALF, MAX_SLOT, Address
+from ._errors import DecodeError
+from ._extensions import Found, Hearsay, Hello, Locate, LookupMessage, Redirect, Surrender, SurrenderAck
+from ._messages import Claim, Inquire, LeaseMessage, UpdateClaim
+from ._subnets import SubnetEntry, Subnets
+from .sync import AddressRecord, BlockSection, Sync
+
+HALF_SIZE: Final = 4
+_ALONE: Final = 32  # the prefix length of an entry in HELLO that is no link
+
+Numbering = Callable[[Any], Any]  # from an address or block index to another
+
+
+def per_message(limit: int, numbers: Iterable[int]) -> int:
+    """Return how many of these addresses or block indices fit where ``limit`` of IPv4 do."""
+    return limit if max(numbers, default=0) <= LOW_HALF else limit * 2 // 5
+
+
+def renumber(message: Any, address: Numbering, index: Numbering) -> Any:
+    """Return a copy of a message in which each field that can hold a slot, or its block's index, is converted."""
+    if isinstance(message, Sync):
+        sections = [_renumber_section(each, address(each.first)) for each in message.sections]
+        return replace(message, sections=sections)
+    if isinstance(message, UpdateClaim):
+        return UpdateClaim(tuple([Claim(index(x.index), x.timeout_s, x.reserved) for x in message.claims]))
+    if isinstance(message, Inquire):
+        return Inquire(tuple([index(each) for each in message.indices]))
+    if isinstance(message, LeaseMessage):
+        return _renumber_lease_message(message, address)
+    if isinstance(message, (LookupMessage, Found, Redirect, Surrender, SurrenderAck)):
+        return replace(message, address=address(message.address))
+    if isinstance(message, Locate):
+        return replace(message, near=address(message.near))
+    if isinstance(message, Hearsay):
+        return replace(message, claims=tuple([replace(x, index=index(x.index)) for x in message.claims]))
+    if isinstance(message, Hello):
+        blocks = tuple([index(each) for each in message.blocks])
+        served = [replace(x, address=address(x.address)) if x.prefix_len == _ALONE else x for x in message.served]
+        return replace(message, blocks=blocks, served=tuple(served))
+    if isinstance(message, Subnets):
+        entries = tuple([_renumber_entry(each, address) for each in message.entries])
+        return replace(message, entries=entries, usage=tuple([(address(at), used) for at, used in message.usage]))
+    return message
+
+
+def _renumber_lease_message(message: LeaseMessage, address: Numbering) -> LeaseMessage:
+    number: int = address(int.from_bytes(message.address_field, "little"))
+    field = number.to_bytes(2 * HALF_SIZE if number > LOW_HALF else HALF_SIZE, "little")
+    return LeaseMessage(message.command, field, message.xid, message.lease_time_s, message.chaddr)
+
+
+def _renumber_entry(entry: SubnetEntry, address: Numbering) -> SubnetEntry:
+    first: int = address(entry.first)
+    return replace(entry, first=first, last=first & HIGH_HALF | entry.last & LOW_HALF)
+
+
+def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
+    if first == section.first:
+        return section
+    copy = BlockSection(first, section.epoch, section.founder, section.members, section.flags)
+    copy.claim_s, copy.asks, copy.answers, copy.digest = section.claim_s, section.asks, section.answers, section.digest
+    for each in section.records:
+        record = AddressRecord(Address(first & HIGH_HALF | each.address & LOW_HALF), each.generation, each.allocator)
+        record.state, record.flags, record.fqdn_flags = each.state, each.flags, each.fqdn_flags
+        record.remaining_s, record.term_s = each.remaining_s, each.term_s
+        record.age_s, record.granted_ago_ms = each.age_s, each.granted_ago_ms
+        record.chaddr, record.identity = each.chaddr, each.identity
+        record.hostname, record.relay_info = each.hostname, each.relay_info
+        copy.records.append(record)
+    return copy
+
+
+def split(message: Any) -> tuple[Any, bytes]:
+    """Return a message with the low halves of its numbers, and the encoded high halves."""
+    halves: list[int] = []
+
+    def take(number: int) -> int:
+        halves.append(number >> 32)
+        return number & LOW_HALF
+
+    narrow = renumber(message, take, take)
+    return narrow, struct.pack(f"!{len(halves)}I", *halves)
+
+
+def join(message: Any, high_halves: bytes) -> Any:
+    """The inverse of :func:`split`. Raises :class:`DecodeError`."""
+    position = 0
+
+    def complete(low: int) -> int:
+        nonlocal position
+        position += HALF_SIZE
+        number = int.from_bytes(high_halves[position - HALF_SIZE : position], "big") << 32 | low
+        if number > MAX_SLOT:
+            raise DecodeError("extension-malformed")
+        return number
+
+    wide = renumber(message, complete, complete)
+    if position != len(high_halves):
+        raise DecodeError("extension-malformed")
+    return wide

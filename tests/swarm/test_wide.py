@@ -1,0 +1,73 @@
+"""Messages carry slots of more than 32 bits, in a form of which version 0.4 reads the low halves."""
+
+import pytest
+
+from ddhcp import swarm as s
+from ddhcp.primitives.identifiers import LOW_HALF
+from ddhcp.swarm.sync import AddressRecord, BlockSection, Sync
+from ddhcp.swarm.wide import per_message
+
+CODEC = s.SwarmCodec(bytes(8), 0x0A000000, 24, 32)
+SLOT, IPV4, NODE = 1 << 61 | 0xE1234560, 0x0A000020, b"n" * 16
+
+
+def section(first):
+    found = BlockSection(first, 7, NODE, [(NODE, 1, 1, 2)], 1)
+    found.claim_s, found.asks, found.answers, found.digest = 3, 4, 5, 6
+    record = AddressRecord(first + 3, 9, NODE)
+    record.state, record.flags, record.remaining_s, record.term_s, record.age_s, record.granted_ago_ms = range(1, 7)
+    record.fqdn_flags, record.chaddr, record.identity, record.hostname, record.relay_info = 1, NODE, b"id", b"h", b"r"
+    found.records.append(record)
+    return found
+
+
+def messages(slot):
+    return [
+        Sync(bytes(8), bytes(8), 1, 1, 0, 0, 0, [section(IPV4), section(slot)]),
+        s.Hello(True, 0, bytes(8), blocks=(1, slot), served=(s.ServedLink(slot, 32, bytes(8)),)),
+        s.LookupMessage(slot, 1, NODE, b"id"),
+        s.Found(True, slot, 1, NODE, 60),
+        s.Locate((s.WantedClient(1, NODE, b"id"),), True, slot),
+        s.Redirect(slot, 1, NODE, NODE),
+        s.Surrender(slot, 1, NODE, b"id"),
+        s.SurrenderAck(slot, 1, NODE),
+        s.Hearsay((s.HeardClaim(slot, 60, bytes(8), NODE), s.HeardClaim(1, 60, bytes(8), NODE))),
+        s.Subnets(bytes(8), entries=(s.SubnetEntry(slot & LOW_HALF, 32, True, first=slot, last=slot + 31),)),
+        s.Subnets(bytes(8), usage=((IPV4, 1), (slot, 2))),
+    ]
+
+
+@pytest.mark.parametrize(("wide", "narrow"), list(zip(messages(SLOT), messages(SLOT & LOW_HALF), strict=True)))
+def test_an_extension_is_its_narrow_form_and_one_more_field(wide, narrow):
+    data = CODEC.write(wide)
+    assert s.read_extension(CODEC.decode(data)[1]) == wide
+    assert data[18:].startswith(CODEC.write(narrow)[18:])
+
+
+def test_claims_inquiries_and_renewals_have_a_wide_form():
+    claims, inquiry = CODEC.update_claim([(SLOT, 60), (SLOT + 1, 0)]), CODEC.inquire([SLOT, SLOT + 1])
+    assert CODEC.decode(claims)[1] == s.UpdateClaim((s.Claim(SLOT, 60), s.Claim(SLOT + 1, 0)))
+    assert CODEC.decode(inquiry)[1] == s.Inquire((SLOT, SLOT + 1))
+    low = SLOT & LOW_HALF
+    assert s.without_high_halves(claims) == CODEC.update_claim([(low, 60), (low + 1, 0)])
+    assert s.without_high_halves(inquiry) == CODEC.inquire([low, low + 1])
+    fields = s.RENEWLEASE, SLOT.to_bytes(8, "little"), 1, 60, NODE
+    assert CODEC.decode(CODEC.lease_message(*fields))[1] == s.LeaseMessage(*fields)
+    assert s.encode(*s.decode(claims)) == claims
+
+
+def test_missing_surplus_and_excessive_high_halves_are_refused():
+    found, claim = CODEC.write(s.Found(True, SLOT, 1, NODE, 60)), CODEC.update_claim([(SLOT, 60)])
+    for data in (found[:-6] + bytes(2), found[:-6] + b"\0\x08" + bytes(8), found[:-4] + b"\xff" * 4):
+        with pytest.raises(s.DecodeError):
+            s.read_extension(CODEC.decode(data)[1])
+    for data in (claim[:-4], claim + bytes(4), claim[:-4] + b"\xff" * 4):
+        with pytest.raises(s.DecodeError):
+            CODEC.decode(data)
+
+
+def test_the_longest_hello_with_slots_fits_into_a_datagram():
+    served = (s.ServedLink(SLOT, 32, bytes(8)),) * 16
+    blocks = (SLOT,) * per_message(255, [SLOT])
+    hello = s.Hello(True, 0, bytes(8), "v" * 64, plan=bytes(8), blocks=blocks, served=served, name="n" * 63)
+    assert s.read_extension(CODEC.decode(CODEC.write(hello))[1]) == hello
