@@ -16,14 +16,14 @@ class Promise:
     """A lease as its client knows it.
 
     ``stored_until``: its expiry at each server that acknowledged it, or said that it had all leases.
-    ``is_unshared``: it is longer than the lead time, and its server heard no partner when it granted it.
+    ``witnesses``: the servers that can know of it and have kept their disks.
     """
 
     chaddr: bytes
     until: float
     granted_at: float
     stored_until: dict[int, float]
-    is_unshared: bool
+    witnesses: set[int]
 
 
 class Judge:
@@ -48,17 +48,17 @@ class Judge:
         """
         self.is_blind = True
 
-    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, *, is_unshared: bool) -> None:
+    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, witnesses: set[int]) -> None:
         """Record an ACK, and check that no other client holds the address."""
         held, now, stored_until = self.leases.get(address), self._observer.engine.now, {server: until}
         if held is not None and held.until > now:
             if held.chaddr == chaddr:
-                stored_until, is_unshared = held.stored_until | stored_until, held.is_unshared
-            elif held.is_unshared and not held.stored_until:  # the only record was on a disk that is lost
+                stored_until, witnesses = held.stored_until | stored_until, held.witnesses | witnesses
+            elif not held.witnesses:  # to the servers, the address looks like one that was never leased
                 self.excused += 1
             else:
                 self._harm("P2", f"{as_text(address)} is leased to two clients", address)
-        self.leases[address] = Promise(chaddr, until, now, stored_until, is_unshared)
+        self.leases[address] = Promise(chaddr, until, now, stored_until, witnesses)
 
     def dropped(self, address: int, chaddr: bytes) -> None:
         """Record that a client has stopped using an address."""
@@ -70,13 +70,14 @@ class Judge:
         self.misled.clear()
         for lease in self.leases.values():
             if lease.stored_until and self._observer.engine.now > lease.granted_at + REPLICATED_S:
-                lease.stored_until = dict.fromkeys(servers, lease.until)
+                lease.stored_until, lease.witnesses = dict.fromkeys(servers, lease.until), set(servers)
 
     def disk_lost(self, server: int) -> None:
         """Record that a server no longer stores what it has acknowledged."""
         self.misled.add(server)
         for lease in self.leases.values():
             lease.stored_until.pop(server, None)
+            lease.witnesses.discard(server)
 
     def unanswered(self, address: int, chaddr: bytes, servers: Iterable[int]) -> None:
         """Check a client whose request for its running lease has reached these servers in vain."""

@@ -174,8 +174,9 @@ class Stage(Site):
         has_crossed = self.layout.has_timer and client is self._roamer and any(other.is_up for other in unheard)
         if unheard and (granter in self.judge.misled or (has_crossed and not self._is_stop_known())):
             self.judge.note_blind()
-        is_unshared = len(unheard) == len(self.servers) - 1 and client.lease_ends_at > self.now + LEAD_S
-        self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, is_unshared=is_unshared)
+        is_short = client.lease_ends_at <= self.now + LEAD_S  # every server allows for such a lease
+        witnesses = {other.number for other in self.servers if is_short or other not in unheard}
+        self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, witnesses)
         self.had_lease.add(client.address)
 
     def _is_stop_known(self) -> bool:
