@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Pool
+from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Reservation, Subnet
 from ddhcp.dhcp import constants as c
 from support.segment import address
@@ -75,6 +76,28 @@ def test_a_member_moves_to_a_class_range_of_which_no_block_is_claimed(servers, i
     if is_rebooting:
         assert lan.kinds(c.REQUEST, 1, o50=held, giaddr=relay) == {c.NAK}
     assert lan.join(1, wish=held, giaddr=relay) in phones.ranges[0]
+
+
+@pytest.mark.parametrize("after_s", [0, 0.3, 1, 2, 3])
+@pytest.mark.parametrize("at", [0, 1])
+def test_a_member_gets_no_ordinary_address_while_the_partners_divide_a_new_class_range(after_s, at):
+    one_block = AddressRange(address("10.0.0.224"), address("10.0.0.240"))
+    lan = WatchedLan(policy=Policy(ranges=(LOW,)))
+    policy = Policy(ranges=(LOW,), classes=(ClientClass("phones", mac_prefixes=(mac(1), mac(2)), ranges=(one_block,)),))
+    for number in (0, 1):
+        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, policy=policy)))
+    offers = lan.tell(c.DISCOVER, 2, 1 - at, wait_s=after_s) + lan.tell(c.DISCOVER, 1, at, wait_s=0.1)
+    offers += lan.tell(c.DISCOVER, 1, at, wait_s=8)
+    assert {offer.yiaddr in one_block for offer in offers} == {True}
+
+
+def test_a_member_gets_an_ordinary_address_while_the_rest_of_its_range_is_at_a_dead_partner():
+    small = AddressRange(address("10.0.0.224"), address("10.0.0.227"))
+    lan = WatchedLan(policy=Policy(ranges=(LOW,), classes=(ClientClass("a", mac_prefixes=(b"\2",), ranges=(small,)),)))
+    lan.arrive(1)
+    lan.run_for(10)
+    lan.kill(1)
+    assert len(lan.arrive(5)) == 5
 
 
 @pytest.mark.parametrize("servers", [1, 2])

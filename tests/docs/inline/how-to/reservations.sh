@@ -1,5 +1,3 @@
 ddhcpctl reserve 192.168.1.20
 MAC=02:00:5e:10:00:01 lease eth0 | grep "^ip='192.168.1.9'"
-# Until the servers have divided the new range, a phone may get an ordinary address.
-is_in_range() { lease eth0 -V snom320 | grep -E "^ip='192.168.1.(6[4-9]|[78][0-9]|9[0-5])'"; }
-eventually is_in_range
+lease eth0 -V snom320 | grep -E "^ip='192.168.1.(6[4-9]|[78][0-9]|9[0-5])'"

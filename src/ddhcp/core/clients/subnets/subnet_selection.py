@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from typing import Final
 
 from ....dhcp import Message, binding_identity
 from ....dhcp import constants as c
-from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
+from ....primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ...address_set import AddressSet
 from ...events import ClientLink
 from ...policy import Network, Policy, network_of
 from ...pool import MIN_PREFIX_LEN, Pool, is_host_address
+from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED
+from ...state.lease import ASSIGNED, SELF
 from ..classification.client_classes import Classifier
 
 UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no client network
 MAX_NETWORKS: Final = 1024  # networks of client links that act as subnets without being configured
 MAX_RELAYS: Final = 4096  # relay agents whose subnets are cached; beyond that the cache starts over
 _LINK_LOCAL: Final = Network(Address(0xA9FE0000), 16)  # RFC 3927 1.6: never assigned by DHCP
+AWAITED_BLOCKS: Final = 8  # only the first of a class's range are examined; a large range is seldom new and taken
 
 
 class SubnetSelector(Component):
@@ -190,7 +193,27 @@ class SubnetSelector(Component):
 
     def _is_worth_waiting(self, scope: ScopeNumber) -> bool:
         """Return whether a class's address range has room, so that its clients wait rather than use another range."""
-        return self._plan.scopes[scope].network != scope and scope not in self._demand.full
+        if self._plan.scopes[scope].network == scope:
+            return False
+        if scope not in self._demand.full:
+            return True
+        # No block is left to claim. The range's free addresses may still be on their way to this node.
+        if any(peer.is_unreachable for peer in self._peers.partners.values()):
+            return False
+        blocks = [BlockIndex(x) for each in self._plan.blocks_of(scope)[:AWAITED_BLOCKS] for x in each[:AWAITED_BLOCKS]]
+        return any(self._may_supply(index, scope) for index in blocks)
+
+    def _may_supply(self, index: BlockIndex, scope: ScopeNumber) -> bool:
+        """Return whether a block is being claimed or replicated, or a partner can pass on addresses of its scope."""
+        block, replicas, partners = self._table.get(index), self._replica_sets.get(index), self._peers.partners
+        if block is None:
+            return False
+        if block.state is BlockState.CLAIMING or (block.state is BlockState.TENTATIVE and partners):
+            return True
+        if replicas is None:
+            return block.owner_address in partners and len(partners) <= self._context.config.replicas
+        is_at_partner = any(self._leases.free_at(scope, node) for node in partners)
+        return replicas.lost_at == -math.inf and (is_at_partner or not replicas.has_active(SELF))
 
 
 def networks_of(
