@@ -16,7 +16,7 @@ from typing import Any, TypeVar, cast
 from ...core.events import Surroundings
 from ...core.state.limits import remember
 from .interfaces import Interface, get_interface, interface_with_address
-from .recursion import DOMAIN_PORT, offers_recursion
+from .resolvers import DOMAIN_PORT, offers_recursion
 from .routes import route_to
 
 T = TypeVar("T")

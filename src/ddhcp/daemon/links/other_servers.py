@@ -1,80 +1,89 @@
-"""Looks for other DHCP servers on links, by sending a DHCPDISCOVER and collecting the offers."""
+"""Ask the DHCPv4 servers on a link as a new client would, without requesting a lease."""
 
 from __future__ import annotations
 
 import contextlib
 import secrets
-import selectors
 import socket
-import time
 from collections.abc import Sequence
+from functools import partial
 from ipaddress import IPv4Address
+from typing import Final
 
+from ...core import dotted
 from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
 from ...dhcp import constants as c
+from ...primitives.identifiers import NO_ADDRESS
 from .dhcp6.taps import BYTE, HALF, open_tap
 from .interfaces import Interface
+from .questions import Action, Questions, ignore
 
-LISTEN_S = 4.0  # dnsmasq pings an address for three seconds before it offers it
-RESEND_S = 2.0
-MAX_SERVERS = 8  # per link
-_ETH_P_IP = 0x0800
-_ETHERNET_HEADER = bytes(12) + _ETH_P_IP.to_bytes(2)
-_MAX_PACKET_BYTES = 9216
-_TO_CLIENTS = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))  # replies have no IP options
+DISCOVERS: Final = 2
+DISCOVER_WAIT_S: Final = 2.0  # after each; dnsmasq pings an address for three seconds before it offers it
+MAX_SERVERS: Final = 16  # per link
+_ETH_P_IP: Final = 0x0800
+_ETHERNET_HEADER: Final = bytes(12) + _ETH_P_IP.to_bytes(2)
+_MAX_PACKET_BYTES: Final = 9216
+_TO_CLIENTS: Final = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))  # no IP options
+
+Sender = tuple[str, str]  # of a reply: its source address, and its server identifier or DUID
 
 
 def find_dhcp_servers(interfaces: Sequence[Interface]) -> dict[str, list[IPv4Address]]:
-    """Return, by interface, the servers that offer this machine a lease. None is requested.
+    """Return, by interface, the servers that offer this machine a lease.
 
     An interface that could not be asked, as it went down, is left out.
     """
-    xid = secrets.randbits(32)
-    found: dict[str, set[IPv4Address]] = {each.name: set() for each in interfaces}
-    with contextlib.ExitStack() as stack:
-        selector = stack.enter_context(selectors.DefaultSelector())
+    found: dict[str, list[Sender]] = {each.name: [] for each in interfaces}
+    with contextlib.closing(Questions()) as questions:
         for each in (each for each in interfaces if each.mac):
+            leave_out = partial(found.pop, each.name, None)
             try:
-                # A packet socket needs no port 68, which a DHCP client may hold, and sees offers that a firewall drops.
-                tap = open_tap(each.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=False, protocol=_ETH_P_IP)
-                selector.register(stack.enter_context(tap), selectors.EVENT_READ, (tap, each))
+                found[each.name] = ask_servers(questions, each, c.DISCOVER, leave_out)
             except OSError:
-                del found[each.name]
-        send_at = time.monotonic()
-        until = send_at + LISTEN_S
-        while (now := time.monotonic()) < until and selector.get_map():
-            is_due = now >= send_at
-            send_at = now + RESEND_S if is_due else send_at
-            keys = selector.get_map().values() if is_due else [x for x, _ in selector.select(min(send_at, until) - now)]
-            for tap, each in [key.data for key in keys]:
-                try:
-                    if is_due:
-                        tap.sendto(_discover(each, xid), (each.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC))
-                    elif (server := _offering_server(tap, xid)) and len(found[each.name]) < MAX_SERVERS:
-                        found[each.name].add(IPv4Address(server))
-                except OSError:
-                    selector.unregister(tap)
-                    del found[each.name]
-    return {name: sorted(servers) for name, servers in found.items()}
+                leave_out()
+        questions.ask(DISCOVERS, DISCOVER_WAIT_S)
+    return {name: sorted({IPv4Address(server) for _, server in senders}) for name, senders in found.items()}
 
 
-def _discover(interface: Interface, xid: int) -> bytes:
-    """Return a DHCPDISCOVER as an IP packet."""
-    discover = Message(
-        xid=xid, chaddr=interface.mac.ljust(c.CHADDR_SIZE, b"\0"), flags=c.FLAG_BROADCAST,
-        options={c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))},
+def ask_servers(questions: Questions, interface: Interface, kind: int, on_error: Action = ignore) -> list[Sender]:
+    """Add a DHCPDISCOVER or DHCPINFORM to ``questions``. The returned list fills as servers reply. Raises OSError.
+
+    A packet socket needs no port 68, which a DHCP client may hold, and sees replies that the firewall drops.
+    """
+    xid, expected = secrets.randbits(32), c.OFFER if kind == c.DISCOVER else c.ACK
+    tap = open_tap(interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=False, protocol=_ETH_P_IP)
+    senders: list[Sender] = []
+    questions.listen(tap, lambda: note_sender(senders, _sender(tap.recv(_MAX_PACKET_BYTES), xid, expected)), on_error)
+    destination = (interface.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC)
+    questions.add(partial(tap.sendto, _request(interface, kind, xid), destination), on_error)
+    return senders
+
+
+def note_sender(senders: list[Sender], sender: Sender | None) -> None:
+    """Add the sender of a reply to those of its link, unless it is known or they are too many."""
+    if sender is not None and sender not in senders and len(senders) < MAX_SERVERS:
+        senders.append(sender)
+
+
+def _request(interface: Interface, kind: int, xid: int) -> bytes:
+    """Return an IP packet from 0.0.0.0, so that firewalls treat even a DHCPINFORM like a new client's broadcast."""
+    ciaddr = interface.ipv4[0] if kind == c.INFORM and interface.ipv4 is not None else NO_ADDRESS
+    payload = Message(
+        xid=xid, ciaddr=ciaddr, chaddr=interface.mac.ljust(c.CHADDR_SIZE, b"\0"),
+        flags=0 if ciaddr else c.FLAG_BROADCAST, options={c.OPT_MESSAGE_TYPE: bytes((kind,))},
     ).encode().ljust(MIN_REPLY, b"\0")  # fmt: skip
-    frame = udp_frame(interface.mac, c.BROADCAST_MAC, 0, c.BROADCAST_ADDRESS, c.CLIENT_PORT, c.SERVER_PORT, discover)
+    frame = udp_frame(interface.mac, c.BROADCAST_MAC, 0, c.BROADCAST_ADDRESS, c.CLIENT_PORT, c.SERVER_PORT, payload)
     return frame[len(_ETHERNET_HEADER) :]
 
 
-def _offering_server(tap: socket.socket, xid: int) -> int | None:
-    datagram = parse_udp_frame(_ETHERNET_HEADER + tap.recv(_MAX_PACKET_BYTES))
+def _sender(packet: bytes, xid: int, expected: int) -> Sender | None:
+    datagram = parse_udp_frame(_ETHERNET_HEADER + packet)
     if datagram is None:
         return None
     try:
-        message = Message.decode(datagram.payload)
+        reply = Message.decode(datagram.payload)
     except DecodeError:
         return None
-    is_ours = message.xid == xid and message.message_type == c.OFFER
-    return message.server_identifier or datagram.source if is_ours else None
+    is_ours = reply.xid == xid and reply.message_type == expected
+    return (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)) if is_ours else None

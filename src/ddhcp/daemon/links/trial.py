@@ -8,21 +8,22 @@ from __future__ import annotations
 
 import contextlib
 import os
-import selectors
 import socket
 import struct
-from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
 
 from ...core import dotted
-from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
+from ...dhcp import DecodeError
 from ...dhcp import constants as c
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
 from .interfaces import Interface, get_interface
+from .other_servers import Sender, ask_servers, note_sender
+from .questions import Questions
+from .resolvers import OUTSIDE_NAME, Query, fault
 
 ATTEMPTS: Final = 3
 REPEAT_S: Final = 0.5
@@ -30,23 +31,14 @@ DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
 MAX_ROUTERS: Final = 512
-MAX_ANSWERS: Final = 16  # per link
-DNS_PORT: Final = 53
 _SILENT: Final = "does not answer"
 
-_ETH_P_IP: Final = 0x0800
 _ETH_P_ARP: Final = 0x0806
 _ETH_P_IPV6: Final = 0x86DD
 _MAX_FRAME_BYTES: Final = 9216
 _UDP: Final = struct.Struct("!HHHxx")
 _UDP6_AT: Final = 54  # after the Ethernet and IPv6 headers
 _ALL_DHCP6_SERVERS: Final = IPv6Address("ff02::1:2").packed  # RFC 8415 7.1
-_DNS_HEADER: Final = struct.Struct("!HHH6x")  # id, flags, questions (RFC 1035 4.1.1)
-_DNS_QUESTION: Final = b"\x07example\x03com\0\0\1\0\1"  # A, IN; a name reserved for such uses (RFC 2606)
-_IS_RESPONSE, _WANTS_RECURSION, _CAN_RECURSE, _RCODE = 0x8000, 0x0100, 0x0080, 0xF
-_NOERROR, _NXDOMAIN, _REFUSED = 0, 3, 5
-
-Sender = tuple[str, str]  # of a reply: its source address, and its server identifier or DUID
 
 
 class Link(NamedTuple):
@@ -80,74 +72,47 @@ class Results:
 def examine(wanted: Examination) -> Results:
     """Send the trial requests and collect the replies. Blocks for ``DNS_WAIT_S`` at most."""
     results = Results({}, {})
-    with contextlib.ExitStack() as stack:
-        selector = stack.enter_context(selectors.DefaultSelector())
-        sends: list[Callable[[], object]] = []
+    with contextlib.closing(Questions()) as questions:
         for link in wanted.links[:MAX_LINKS]:
             with contextlib.suppress(OSError):  # it has just gone down, which the status reports
-                sends += _ask_link(link, results, stack, selector)
+                _ask_link(link, results, questions)
         for address in wanted.resolvers[:MAX_RESOLVERS]:
-            sends += _ask_resolver(address, results, stack, selector)
+            _ask_resolver(address, results, questions)
         with contextlib.suppress(OSError):
-            sends += _ask_routers(wanted.routers[:MAX_ROUTERS], results, stack, selector)
+            _ask_routers(wanted.routers[:MAX_ROUTERS], results, questions)
         results.began_at = boot_time()
-        for attempt in range(1, ATTEMPTS + 1):
-            for send in sends:
-                with contextlib.suppress(OSError):
-                    send()
-            _receive(selector, results.began_at + attempt * REPEAT_S, lambda: True)
-        _receive(selector, results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
+        questions.ask(ATTEMPTS, REPEAT_S)
+        questions.receive(results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
     return results
-
-
-def _receive(selector: selectors.BaseSelector, until: float, is_waiting: Callable[[], bool]) -> None:
-    while is_waiting() and (left_s := until - boot_time()) > 0:
-        for key, _ in selector.select(left_s):
-            with contextlib.suppress(OSError):
-                key.data()
 
 
 # --- DHCP -----------------------------------------------------------------------------------------
 
 
-def _ask_link(
-    link: Link, results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
-) -> Iterator[Callable[[], object]]:
-    interface, xid = get_interface(link.name), int.from_bytes(os.urandom(3))
-    if interface is None or not interface.mac or not (interface.link_local if link.is_ipv6 else interface.ipv4):
-        return
-    sock = stack.enter_context(socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0))
-    sock.bind((link.name, _ETH_P_IPV6 if link.is_ipv6 else _ETH_P_IP))
-    frame, read = (_request6(interface, xid), _sender6) if link.is_ipv6 else (_request4(interface, xid), _sender4)
-    senders = results.answers[link] = []
+def _ask_link(link: Link, results: Results, questions: Questions) -> None:
+    interface = get_interface(link.name)
+    if interface is not None and interface.mac and (interface.link_local if link.is_ipv6 else interface.ipv4):
+        results.answers[link] = (
+            _ask_servers6(questions, interface) if link.is_ipv6 else ask_servers(questions, interface, c.INFORM)
+        )
+
+
+def _ask_servers6(questions: Questions, interface: Interface) -> list[Sender]:
+    sock, xid = _packet_socket(0), int.from_bytes(os.urandom(3))
+    senders: list[Sender] = []
 
     def receive() -> None:
         with contextlib.suppress(DecodeError):
-            sender = read(sock.recv(_MAX_FRAME_BYTES), xid)
-            if sender is not None and sender not in senders and len(senders) < MAX_ANSWERS:
-                senders.append(sender)
+            note_sender(senders, _sender6(sock.recv(_MAX_FRAME_BYTES), xid))
 
-    selector.register(sock, selectors.EVENT_READ, receive)
-    yield partial(sock.send, frame)
-
-
-def _request4(interface: Interface, xid: int) -> bytes:
-    """Return a DHCPINFORM from 0.0.0.0, so that firewalls treat it like a new client's broadcast."""
-    assert interface.ipv4 is not None
-    payload = Message(
-        xid=xid, ciaddr=interface.ipv4[0], chaddr=interface.mac.ljust(c.CHADDR_SIZE, b"\0"),
-        options={c.OPT_MESSAGE_TYPE: bytes((c.INFORM,))},
-    ).encode().ljust(MIN_REPLY, b"\0")  # fmt: skip
-    return udp_frame(interface.mac, c.BROADCAST_MAC, 0, c.BROADCAST_ADDRESS, c.CLIENT_PORT, c.SERVER_PORT, payload)
+    questions.listen(sock, receive)
+    sock.bind((interface.name, _ETH_P_IPV6))
+    questions.add(partial(sock.send, _request6(interface, xid)))
+    return senders
 
 
-def _sender4(frame: bytes, xid: int) -> Sender | None:
-    datagram = parse_udp_frame(frame)
-    if datagram is None or datagram.destination_port != c.CLIENT_PORT:
-        return None
-    reply = Message.decode(datagram.payload)
-    is_ours = reply.xid == xid and reply.message_type == c.ACK
-    return (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)) if is_ours else None
+def _packet_socket(protocol: int) -> socket.socket:
+    return socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.htons(protocol))
 
 
 def _request6(interface: Interface, xid: int) -> bytes:
@@ -179,12 +144,9 @@ def _sender6(frame: bytes, xid: int) -> Sender | None:
 # --- routers --------------------------------------------------------------------------------------
 
 
-def _ask_routers(
-    routers: list[tuple[str, str]], results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
-) -> Iterator[Callable[[], object]]:
+def _ask_routers(routers: list[tuple[str, str]], results: Results, questions: Questions) -> None:
     """Ask by ARP as a client would. Many routers ignore an echo request."""
-    kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
-    sock = stack.enter_context(socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ARP)))
+    sock = _packet_socket(_ETH_P_ARP)
     asked = set()
 
     def receive() -> None:
@@ -192,7 +154,7 @@ def _ask_routers(
         if (sender := parse_sender(frame, b"")) is not None and (name, dotted(sender[0])) in asked:
             results.routers[dotted(sender[0])] = True
 
-    selector.register(sock, selectors.EVENT_READ, receive)
+    questions.listen(sock, receive)
     for name, router in routers:
         interface, address = get_interface(name), int(ip_address(router))
         if interface is None or not interface.mac or not (own := own_address_near(interface, address)):
@@ -200,16 +162,14 @@ def _ask_routers(
         results.routers[router] = address in [each[0] for each in (interface.ipv4, *interface.more_ipv4) if each]
         asked.add((name, router))
         if not results.routers[router]:
-            yield partial(sock.sendto, probe_frame(interface.mac, address, own), (name, _ETH_P_ARP))
+            questions.add(partial(sock.sendto, probe_frame(interface.mac, address, own), (name, _ETH_P_ARP)))
 
 
 # --- DNS ------------------------------------------------------------------------------------------
 
 
-def _ask_resolver(
-    address: str, results: Results, stack: contextlib.ExitStack, selector: selectors.BaseSelector
-) -> Iterator[Callable[[], object]]:
-    parsed, number = ip_address(address), int.from_bytes(os.urandom(2))
+def _ask_resolver(address: str, results: Results, questions: Questions) -> None:
+    parsed = ip_address(address)
     if parsed.is_loopback or parsed.is_unspecified or parsed.is_multicast:
         results.resolvers[address] = "is no address that clients can reach"
         return
@@ -217,24 +177,14 @@ def _ask_resolver(
         return
     results.resolvers[address] = _SILENT
     try:
-        family = socket.AF_INET if parsed.version == 4 else socket.AF_INET6
-        sock = stack.enter_context(socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
-        sock.connect((address, DNS_PORT))
+        query = Query(parsed, OUTSIDE_NAME)
     except OSError:
         results.resolvers[address] = "has no route"
         return
 
     def receive() -> None:
-        reply = sock.recv(_MAX_FRAME_BYTES).ljust(_DNS_HEADER.size, b"\0")
-        its_number, flags, _ = _DNS_HEADER.unpack_from(reply)
-        if its_number == number and flags & _IS_RESPONSE and results.resolvers[address]:
-            results.resolvers[address] = _fault(flags)
+        if (flags := query.receive()) is not None and results.resolvers[address]:
+            results.resolvers[address] = fault(flags)
 
-    selector.register(sock, selectors.EVENT_READ, receive)
-    yield partial(sock.send, _DNS_HEADER.pack(number, _WANTS_RECURSION, 1) + _DNS_QUESTION)
-
-
-def _fault(flags: int) -> str:
-    if flags & _RCODE == _REFUSED or not flags & _CAN_RECURSE:
-        return "refuses to resolve outside names"
-    return "" if flags & _RCODE in (_NOERROR, _NXDOMAIN) else "fails to resolve outside names"
+    questions.listen(query.socket, receive)
+    questions.add(query.send)

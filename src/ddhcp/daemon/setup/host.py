@@ -13,7 +13,7 @@ from ...console.errors import StartError
 from ..core_config import UNNUMBERED
 from ..links.host_network import default_gateway, detect_network_defaults
 from ..links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
-from ..links.recursion import offers_recursion
+from ..links.resolvers import offers_recursion
 from ..links.routes import route_to
 
 IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"

@@ -1,0 +1,58 @@
+"""Send questions on several sockets at once, repeat them, and collect the answers. This blocks, so use a thread."""
+
+from __future__ import annotations
+
+import contextlib
+import selectors
+import socket
+from collections.abc import Callable
+
+from ...system.clock import boot_time
+
+Action = Callable[[], object]
+
+
+def ignore() -> None:
+    """Do nothing about an error: the question just stays unanswered."""
+
+
+class Questions:
+    """The sockets of one round of questions."""
+
+    def __init__(self) -> None:
+        self._selector = selectors.DefaultSelector()
+        self._sockets = contextlib.ExitStack()
+        self._sends: list[tuple[Action, Action]] = []
+
+    def listen(self, sock: socket.socket, receive: Action, on_error: Action = ignore) -> None:
+        """Take a socket over, and call ``receive`` whenever it is readable."""
+        self._selector.register(self._sockets.enter_context(sock), selectors.EVENT_READ, (receive, on_error))
+
+    def add(self, send: Action, on_error: Action = ignore) -> None:
+        """Have ``send`` called at each attempt."""
+        self._sends.append((send, on_error))
+
+    def ask(self, attempts: int, wait_s: float) -> None:
+        """Send all questions several times, and receive for ``wait_s`` after each time."""
+        for _ in range(attempts if self._sends else 0):
+            for each in self._sends:
+                _attempt(*each)
+            self.receive(boot_time() + wait_s, lambda: True)
+
+    def receive(self, until: float, is_waiting: Callable[[], bool]) -> None:
+        """Receive answers while one is awaited, up to an instant of the boot clock."""
+        while is_waiting() and (left_s := until - boot_time()) > 0:
+            for key, _ in self._selector.select(left_s):
+                _attempt(*key.data)
+
+    def close(self) -> None:
+        """Close all sockets."""
+        self._selector.close()
+        self._sockets.close()
+
+
+def _attempt(action: Action, on_error: Action) -> None:
+    try:
+        action()
+    except OSError:
+        on_error()

@@ -1,0 +1,60 @@
+"""Ask a name server whether it resolves names for its clients."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from ipaddress import IPv4Address, IPv6Address
+from typing import Final
+
+DOMAIN_PORT: Final = 53
+LOCAL_NAME: Final = b"\x09localhost\0"  # a resolver answers that at once, without asking others (RFC 6761 6.3)
+OUTSIDE_NAME: Final = b"\x07example\x03com\0"  # reserved for such uses (RFC 2606)
+
+_HEADER: Final = struct.Struct("!2sHH6x")  # id, flags, questions (RFC 1035 4.1.1)
+_A_IN: Final = b"\0\1\0\1"
+_IS_RESPONSE, _WANTS_RECURSION, _CAN_RECURSE, _RCODE = 0x8000, 0x0100, 0x0080, 0xF
+_NOERROR, _NXDOMAIN, _REFUSED = 0, 3, 5
+
+
+class Query:
+    """A query for the address of ``name``, on a socket that the caller closes. Raises OSError without a route."""
+
+    def __init__(self, server: IPv4Address | IPv6Address, name: bytes, timeout_s: float = 0) -> None:
+        self._message = _HEADER.pack(os.urandom(2), _WANTS_RECURSION, 1) + name + _A_IN
+        self.socket = socket.socket(socket.AF_INET if server.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
+        try:
+            self.socket.settimeout(timeout_s)
+            self.socket.connect((str(server), DOMAIN_PORT))
+        except OSError:
+            self.socket.close()
+            raise
+
+    def send(self) -> None:
+        """Send the query, or repeat it."""
+        self.socket.send(self._message)
+
+    def receive(self) -> int | None:
+        """Read a datagram, and return its flags if it is the answer."""
+        number, flags, _ = _HEADER.unpack(self.socket.recv(_HEADER.size).ljust(_HEADER.size, b"\0"))
+        return flags if self._message.startswith(number) and flags & _IS_RESPONSE else None
+
+
+def offers_recursion(server: IPv4Address | IPv6Address, timeout_s: float) -> bool | None:
+    """Return the RA bit of the server's answer, or None if there is no answer in time."""
+    try:
+        query = Query(server, LOCAL_NAME, timeout_s)
+        with query.socket:
+            query.send()
+            flags = query.receive()
+    except OSError:
+        return None
+    return None if flags is None else bool(flags & _CAN_RECURSE)
+
+
+def fault(flags: int) -> str:
+    """Say why clients cannot use a server that answers for ``OUTSIDE_NAME`` with these flags; "" if they can."""
+    if flags & _RCODE == _REFUSED or not flags & _CAN_RECURSE:
+        return "refuses to resolve outside names"
+    return "" if flags & _RCODE in (_NOERROR, _NXDOMAIN) else "fails to resolve outside names"
