@@ -96,6 +96,18 @@ def test_check_finds_what_would_break_failover(site):
     assert check(first) == ({}, {LAN: "redundant", LAN6: "redundant"})
     assert not first.json("ddhcpctl leases")["leases"]
 
+    first.run("ip link add lab type veth peer name far; ip link set far up; ip link set lab up")
+    first.run("ip address add 192.168.40.1/24 dev lab")
+    add_subnet(first, 'network = "192.168.40.0/24"\nrouters = "192.168.40.1"')
+
+    def warned():
+        return [x["name"] for host in (first, second) for x in host.json("ddhcpctl status")["problems"]]
+
+    wait_until(lambda: warned().count("subnet-not-redundant") == 2, TIMEOUT_S, "the warnings", 0.5)
+    second.run("ddhcpctl config set single-server-subnets=192.168.40.0/24")
+    assert "subnet-not-redundant" not in warned()
+    assert first.json("ddhcpctl status")["subnet_redundancy"]["single"] == 1
+
     # Several faults at once: each has a finding of its own.
     drop(first, input="udp dport 547")
     add_subnet(first, 'network = "192.168.20.0/24"')

@@ -176,6 +176,11 @@ TRUST_OPTION_82 = Setting(
     "Use option 82 also in messages without a configured relay, for switches that add it and discard a client's own",
     reloadable=True,
 )  # fmt: skip
+SINGLE_SERVER_SUBNETS: Setting[_Networks] = Setting(
+    "dhcp.single-server-subnets", ListOf(ANY_NETWORK, MAX_LIST), (),
+    "Subnets that have one server on purpose, and so cause no warning `subnet-not-redundant`",
+    example=["10.0.9.0/24"], reloadable=True,
+)  # fmt: skip
 LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
     "dhcp.leasequery-sources", ListOf(SOURCE, MAX_LIST), (), "Hosts allowed to send DHCPLEASEQUERY (RFC 4388)",
     example=["10.0.0.9"], reloadable=True,
@@ -231,7 +236,7 @@ LIMITS: dict[str, Setting[float]] = {
 
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
-    SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES,
+    SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES, SINGLE_SERVER_SUBNETS,
     GLOBAL_OPTIONS, GLOBAL_OPTIONS6, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT,
     MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip

@@ -262,7 +262,7 @@ class Api:
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, usage, now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
-        found += self._redundancy.problems(now)
+        found += self._redundancy.problems(self._config.manager.effective.settings, now)
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:

@@ -16,6 +16,7 @@ from typing import Final
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...settings import Settings, dhcp
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .health import MAX_NAMED, WARNING, Problem, counted, listed
@@ -83,6 +84,8 @@ class Judgement:
             test = "Between failover partners, the next client shows that, or `ddhcpctl check` on a common link."
             return f"It is not known whether clients' messages reach {names}. {test}"
         causes = [_cause(server, self.subnet) for server in self.servers if server.state not in (PROVEN, UNPROVEN)]
+        if self.state == SINGLE and self.count(NOT_SERVING):
+            causes = [*causes[: MAX_NAMED - 1], "If one server is enough, list the subnet in `single-server-subnets`."]
         return " ".join(causes[:MAX_NAMED]) or "Add a server with `ddhcp join`."
 
     def as_json(self, now: float) -> dict[str, object]:
@@ -260,15 +263,17 @@ class SubnetRedundancy:
         found = Counter(each.state for each in self.judgements(now).values())
         return {state: found[state] for state in STATES if state != UNUSED}
 
-    def problems(self, now: float) -> Iterator[Problem]:
-        """Report the subnets without a server, and those that a partner is running beside but cannot serve."""
+    def problems(self, settings: Settings, now: float) -> Iterator[Problem]:
+        """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
         if self._node.inspect.totals().is_learning:  # it may not know its peers yet
             return
         judged = self.judgements(now).values()
         unserved = [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
         yield from _grouped("subnet-unserved", "No server is known to serve", unserved)
         if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
-            yield from _grouped("subnet-not-redundant", "Only one server serves", [x for x in judged if x.is_at_risk])
+            on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
+            single = [x for x in judged if x.is_at_risk and x.subnet.network not in on_purpose]
+            yield from _grouped("subnet-not-redundant", "Only one server serves", single)
 
 
 def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]:
