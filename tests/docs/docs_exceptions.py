@@ -109,11 +109,8 @@ RUN_INSTEAD = {
 # How-tos that do not start from a pair made by init and join.
 NO_LAN_PAIR = "it is about a mesh or about many sites"
 WITHOUT_PAIR = {
-    "how-to/change-over.md": "it starts from another DHCP server",
     "how-to/classic-swarm.md": NO_LAN_PAIR,
     "how-to/mesh.md": NO_LAN_PAIR,
     "how-to/openwrt.md": NO_LAN_PAIR,
     "how-to/sites.md": NO_LAN_PAIR,
-    "how-to/sizing.md": NO_LAN_PAIR,
-    "how-to/troubleshooting.md": "it starts from servers that a firewall keeps apart",
 }

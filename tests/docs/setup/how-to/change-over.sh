@@ -1,4 +1,4 @@
-# A network that dnsmasq serves, with a client that has a lease.
+# A network that dnsmasq serves, with a client that has a lease. The pair is made after the import.
 if [ -d /run/systemd/system ]; then
     dpkg --install --no-triggers "$ROOT"/dist/ddhcp_*_"$(dpkg --print-architecture)".deb
 else
@@ -6,13 +6,14 @@ else
     mount --bind /tmp/ddhcp-docs/etc /etc
     mkdir -p /etc/ddhcp
 fi
-ip address add 192.168.1.1/24 dev lan0
-ip link set lan0 up
+. "$ROOT/tests/docs/pair.sh"
 mkdir -p /run/ddhcp/dnsmasq /var/lib/misc
 mount -t tmpfs tmpfs /var/lib/misc
 cat >/etc/dnsmasq.conf <<'END'
 port=0
-interface=lan0
+interface=eth0
+dhcp-option=option:router,192.168.1.1
+dhcp-option=option:dns-server,192.168.1.1
 dhcp-range=192.168.1.50,192.168.1.150,12h
 dhcp-host=02:00:5e:10:00:01,192.168.1.9,printer
 pid-file=/run/ddhcp/dnsmasq/pid

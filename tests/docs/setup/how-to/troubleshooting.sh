@@ -1,4 +1,4 @@
-# A server behind a firewall that blocks it, and a peer on the same Ethernet.
+# A pair, of which this server is then put behind a firewall that blocks it.
 if [ ! -x /usr/sbin/ufw ]; then # unpacked only, and it looks for its files in fixed places
     unpacked=$ROOT/build/programs/root
     mount -t overlay overlay -o "lowerdir=/usr:$unpacked/usr:$(
@@ -9,9 +9,8 @@ if [ ! -x /usr/sbin/ufw ]; then # unpacked only, and it looks for its files in f
     cp -r "$unpacked/etc/ufw" "$unpacked/etc/default" /etc
     cp /usr/share/ufw/ufw.conf /usr/share/ufw/iptables/*.rules /etc/ufw
 fi
-ip link set lan0 name eth0
-ip address add 192.168.1.2/24 dev eth0
-ip link set eth0 up
+. "$ROOT/tests/docs/pair.sh"
+make_pair
 nft -f - <<'END'
 table inet filter {
     chain input {
@@ -22,12 +21,3 @@ table inet filter {
     }
 }
 END
-ip netns add other
-ip link set far-lan0 netns other
-ip -n other link set lo up
-ip -n other address add 192.168.1.3/24 dev far-lan0
-ip -n other link set far-lan0 up
-ddhcp -d -L -t 2 -c eth0 -i eth0 --store memory
-ip netns exec other ddhcp -d -L -t 2 -c far-lan0 -i far-lan0 --store memory -C /run/ddhcp/other/ddhcp.sock \
-    --pid-file /run/ddhcp/other/pid
-until ddhcpctl status | grep 'server eth0 (up)'; do sleep 0.1; done # its link-local address takes a second

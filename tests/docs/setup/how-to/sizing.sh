@@ -1,0 +1,2 @@
+. "$ROOT/tests/docs/pair.sh"
+make_pair
