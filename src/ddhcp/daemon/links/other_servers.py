@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import secrets
+import os
 import socket
 from collections.abc import Sequence
 from functools import partial
@@ -51,7 +51,7 @@ def ask_servers(questions: Questions, interface: Interface, kind: int, on_error:
 
     A packet socket needs no port 68, which a DHCP client may hold, and sees replies that the firewall drops.
     """
-    xid, expected = secrets.randbits(32), c.OFFER if kind == c.DISCOVER else c.ACK
+    xid, expected = int.from_bytes(os.urandom(4)), c.OFFER if kind == c.DISCOVER else c.ACK
     tap = open_tap(interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=False, protocol=_ETH_P_IP)
     senders: list[Sender] = []
     questions.listen(tap, lambda: note_sender(senders, _sender(tap.recv(_MAX_PACKET_BYTES), xid, expected)), on_error)
