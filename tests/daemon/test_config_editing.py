@@ -138,7 +138,9 @@ def test_a_change_counts_the_clients_of_all_nodes_that_lose_their_address(monkey
     assert affected(f'dhcp.deny = ["{first}"]') == 1
     assert affected(f'[[reservation]]\nmac = "{first}"\naddress = "{addresses[0]}"') == 0
     assert affected(f'[[reservation]]\nmac = "{second}"\naddress = "{addresses[0]}"') == 2
-    assert cluster.run(0, "config-remove", keys=["subnet lan"])["clients_affected"] == 5
+    monkeypatch.setattr(affected_clients, "MAX_NAMED", 3)
+    removal = cluster.run(0, "config-remove", keys=["subnet lan"])
+    assert (removal["clients_affected"], len({row["address"] for row in removal["affected"]} & {*addresses})) == (5, 3)
     assert cluster.run(0, "config-rollback")["clients_affected"] == 0
 
 

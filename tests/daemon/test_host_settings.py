@@ -129,7 +129,7 @@ def test_an_export_restores_the_reservations(cluster):
 
 def test_a_label_reserves_nothing_and_follows_the_device_into_its_reservation(cluster):
     lease(cluster.swarm, 1, 1, b"android-17")
-    assert cluster.api("PUT", HOST, {"label": "Living room TV"})["labelled"] == 1
+    assert cluster.api("PUT", HOST, {"label": "Living room TV"})["counts"]["added"] == 1
     cluster.run(2, "deny", mac=PHONE, device_name="phone")  # which drops the names of other devices
     assert hosts(cluster) == []
     (row,) = cluster.api("GET", "/clients?search=living+room")["clients"]

@@ -175,6 +175,8 @@ def test_concurrent_edits_converge_and_every_node_reports_the_loser(cluster: Clu
         assert (conflict["loser"]["node"], conflict["loser"]["value"]) == ("roof-west", "100")
         assert reserved(host) == reserved(cluster.hosts[0]) != {}
         assert {"config-conflict", "reservations-overruled"} <= cluster.problems(number).keys()
+    cluster.run(1, "config-resolve", keys=["options.routers"])
+    assert "config-conflict" in cluster.problems(1)
     cluster.run(1, "config-resolve")
     assert "config-conflict" not in cluster.problems(0)
 

@@ -127,8 +127,6 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     sheet = read_reservations(read_input(options.file), options.file)
     reply = change(daemon, options, "import-hosts", hosts=sheet.hosts)
-    if reply.get("labelled") and not options.json:
-        print_lines(f"Labels that differ: {reply['labelled']}.")
     if sheet.ignored_columns and not options.json:
         print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. See: ddhcpctl reserve --help")
     return reply | {"ignored_columns": sheet.ignored_columns}

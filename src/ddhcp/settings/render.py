@@ -14,6 +14,7 @@ from ..core.views import NetworkView
 from ..dhcp import OPTIONS, option_aliases, option_name
 from . import dhcp
 from .addresses6 import PrefixPool
+from .labels import LABELS
 from .options import codes_in, option_value
 from .options6 import options6_table
 from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
@@ -213,6 +214,9 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
         elif table == dhcp.GLOBAL_OPTIONS6.key:
             for name, given in options6_table(settings[dhcp.GLOBAL_OPTIONS6]).items():
                 yield f"{name} = {toml(given)}  # {_one_line(settings.source(dhcp.GLOBAL_OPTIONS6))}"
+        elif table == LABELS.key:
+            for mac, label in settings[LABELS].items():
+                yield f"{toml(mac)} = {toml(label)}  # {_one_line(settings.source(LABELS))}"
     for entries in ENTRIES:
         for entry in settings.all_of(entries):
             yield ""

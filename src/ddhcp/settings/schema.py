@@ -16,6 +16,7 @@ from .duid import DUID
 from .durations import Seconds
 from .families import has_dhcp6, networks4
 from .hook_events import EVENT_NAMES
+from .labels import LABELS
 from .listen_address import parse_listen
 from .peer_hosts import check_peer_host
 from .policy import policy_problems
@@ -399,6 +400,7 @@ TABLES = {
     "log": "Log level, format and destination.",
     "options": "DHCP options for every client.",
     "options6": "DHCPv6 options for every client.",
+    "labels": "What people call devices.",
 }
 
 SETTINGS: tuple[Setting[object], ...] = (
@@ -414,7 +416,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
-    *dhcp.SETTINGS, ROUTE_PREFIXES, SERVER_DUID,
+    *dhcp.SETTINGS, LABELS, ROUTE_PREFIXES, SERVER_DUID,
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.

@@ -1,9 +1,9 @@
-"""Counts the running leases whose address a change of the shared configuration takes away."""
+"""Finds the running leases whose address a change of the shared configuration takes away."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import IPv4Network, ip_network
 from typing import Any, Final
@@ -20,11 +20,32 @@ from ..shared_config.records import IPV6
 from .arguments import Answer, Arguments
 
 ROWS_PER_STEP: Final = 250  # about 2 ms of the main loop
+MAX_NAMED: Final = 20  # leases in an answer; the others are only counted
 _DECIDING_KEYS: Final = (DENY, schema.NETWORK_SETTING.key, dhcp.RANGES.key, *(f"{name} " for name in TABLES))
 
 Row = Mapping[str, Any]
 ListLeases = Callable[[Arguments], Answer | Deferred[Answer]]
 Background = Callable[[Callable[[], Any]], Deferred[Any]]
+
+
+@dataclass(frozen=True, slots=True)
+class Losses:
+    """The number of leases that will not be renewed, and the first of them."""
+
+    count: int = 0
+    named: tuple[Answer, ...] = ()
+
+    def __add__(self, other: Losses) -> Losses:
+        return Losses(self.count + other.count, (*self.named, *other.named)[:MAX_NAMED])
+
+    def as_json(self) -> Answer:
+        """Return the fields of a change's answer."""
+        return {"clients_affected": self.count, "affected": list(self.named)}
+
+
+def _loss(row: Row) -> Losses:
+    client = row.get("label") or row["hostname"] or row["mac"] or row.get("duid")
+    return Losses(1, ({"address": row["address"], "client": client},))
 
 
 def may_take_addresses(keys: Iterable[str]) -> bool:
@@ -91,22 +112,23 @@ class AffectedClients:
         self._leases = leases
         self._background = background
 
-    def count(self) -> Deferred[int]:
-        """Return the number of leases that could be renewed before the change, and cannot after it."""
-        total: Deferred[int] = settled(0)
+    def find(self) -> Deferred[Losses]:
+        """Return the leases that could be renewed before the change, and cannot after it."""
+        total: Deferred[Losses] = settled(Losses())
         for family in self._families:
-            counted: Deferred[int] = Deferred()
-            self._count_from(family, None, 0, counted)
-            total = both(total, counted).map(sum)
+            counted: Deferred[Losses] = Deferred()
+            self._count_from(family, None, Losses(), counted)
+            total = both(total, counted).map(lambda pair: pair[0] + pair[1])
         return total
 
-    def _count_from(self, family: int, after: object, so_far: int, result: Deferred[int]) -> None:
+    def _count_from(self, family: int, after: object, so_far: Losses, result: Deferred[Losses]) -> None:
         """Judge one page in a thread, which lets the loop serve clients between pages."""
 
-        def judge(page: Mapping[str, Any]) -> Deferred[tuple[int, object]]:
-            return self._background(lambda: (so_far + sum(map(self._is_lost, page["leases"])), page["next"]))
+        def judge(page: Mapping[str, Any]) -> Deferred[tuple[Losses, object]]:
+            lost = filter(self._is_lost, page["leases"])
+            return self._background(lambda: (sum(map(_loss, lost), so_far), page["next"]))
 
-        def proceed(outcome: tuple[int, object] | Exception) -> None:
+        def proceed(outcome: tuple[Losses, object] | Exception) -> None:
             if isinstance(outcome, Exception):
                 result.settle(outcome)
             elif outcome[1] is None:

@@ -17,7 +17,7 @@ from ..cluster.messages import Client
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
-from ..shared_config.records import IPV6, LABEL, MAX_ENTRIES, Changes, RecordMap, Values
+from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap, Values
 from .arguments import (
     MAX_SEARCH,
     Answer,
@@ -70,8 +70,6 @@ class ClientCommands:
                 raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
             lease = self._cluster.find_lease(address, self._clock())
 
-        details: Answer = {}
-
         def make(shared: RecordMap) -> Changes:
             device = old_mac or host.mac
             exists = bool(edits.keys_in(self._entries_of(shared, device), device, host.subnet))
@@ -86,13 +84,12 @@ class ClientCommands:
                 changes = labels.give(shared, {host.mac: label})
             else:
                 raise RequestError('give an "address" or a "name" to reserve')
-            details["labelled"] = _labelled(changes)
             return {**labels.remember(shared, host.mac, "" if label is not None else device_name), **changes}
 
         def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
             blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
-            return answer | details | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
+            return answer | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
 
@@ -150,19 +147,17 @@ class ClientCommands:
                 raise RequestError(f"{place}: {error}", error.kind) from None
             places.append(place)
         place_of: dict[str, str] = {}
-        details: Answer = {}
 
         def make(shared: RecordMap) -> Changes:
             changes, keys = self._changes(shared, hosts, given)
             place_of.update(zip(keys, places, strict=True))
-            details["labelled"] = _labelled(changes)
             return changes
 
         def name_row(error: Exception) -> Exception:
             key, _, reason = str(error).removeprefix(IPV6).partition(": ")
             return RequestError(f"{place_of[key]}: {reason}") if key in place_of else error
 
-        return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row).map(lambda x: x | details)
+        return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
@@ -249,11 +244,6 @@ def _subject(device: bytes, subnet: edits.Network | None) -> str:
 
 def _not_reserved(device: bytes, subnet: edits.Network | None) -> RequestError:
     return RequestError(f"{_subject(device, subnet)} has no shared reservation", "not-found")
-
-
-def _labelled(changes: Changes) -> int:
-    """Count the changed labels that are kept apart from reservations, as the list of changes omits them."""
-    return sum(key.startswith(LABEL) for key in changes)
 
 
 def _released_fields(client: Client) -> Answer:

@@ -20,12 +20,12 @@ from ...settings.options6 import DNS_SERVERS
 from ...settings.value_types import excerpt
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
 from ..runtime.deferred import Deferred, both, settled
-from ..shared_config import change_log, document, edits, entries
+from ..shared_config import change_log, document, edits, entries, labels
 from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
-from ..shared_config.records import CONFLICT, IPV6, ORDER, Changes, Record, RecordMap, Values, is_entry
-from .affected_clients import AffectedClients, ListLeases, may_take_addresses
+from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
+from .affected_clients import AffectedClients, ListLeases, Losses, may_take_addresses
 from .arguments import (
     MAX_NUMBER,
     MAX_SEARCH,
@@ -91,7 +91,7 @@ class ConfigCommands:
         def report(edit: Edit) -> Deferred[Answer]:
             if not (counts_clients or dry_run):
                 return confirm(edit)
-            return both(self._count_clients(edit), confirm(edit)).map(lambda x: x[1] | {"clients_affected": x[0]})
+            return both(self._count_clients(edit), confirm(edit)).map(lambda x: x[1] | x[0].as_json())
 
         def confirm(edit: Edit) -> Deferred[Answer]:
             changed = change_log.difference_of(edit.before, edit.changes)
@@ -123,10 +123,10 @@ class ConfigCommands:
                 allocators[inspect.allocator(Address(int(address)))] = str(address)
         return reservation_warning(inspect.redundancy(now), allocators)
 
-    def _count_clients(self, edit: Edit) -> Deferred[int]:
+    def _count_clients(self, edit: Edit) -> Deferred[Losses]:
         if edit.configurations is None or not may_take_addresses(edit.changes):
-            return settled(0)
-        return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).count()
+            return settled(Losses())
+        return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).find()
 
     def _outcome(self, edit: Edit) -> Answer:
         shared = self.manager.shared
@@ -191,7 +191,7 @@ class ConfigCommands:
                 raise RequestError("; ".join(error.lines), problems=rows) from None
             if not parsed.values and if_empty:
                 raise RequestError(f"{source} {if_empty}")
-            return combine(shared.values, parsed.values)
+            return combine({**shared.values, **labels.values_of(shared)}, parsed.values)
 
         def with_line(error: Exception) -> Exception:
             if parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
@@ -260,7 +260,9 @@ class ConfigCommands:
         version = int_argument(arguments, "version", None, MAX_NUMBER)
 
         def make(shared: RecordMap) -> Changes:
-            return edits.restore(shared.values, self.manager.consistent_values(change_log.state_after(shared, version)))
+            past = change_log.state_after(shared, version)
+            wanted = {**self.manager.consistent_values(past), **labels.values_of(past)}
+            return edits.restore({**shared.values, **labels.values_of(shared)}, wanted)
 
         return self.change(make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True)
 
@@ -269,8 +271,15 @@ class ConfigCommands:
         return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True)
 
     def resolve(self, arguments: Arguments) -> Deferred[Answer]:
-        """Clear the shared configuration's edit conflicts, keeping the values that are in force."""
-        return self.change(lambda shared: {CONFLICT + winner.key: None for winner, _ in shared.conflicts}, arguments)
+        """Clear the shared configuration's edit conflicts, or those of ``keys``, keeping the values in force."""
+        keys = arguments.get("keys")
+        if not isinstance(keys, list | None):
+            raise RequestError('"keys" must list entries, such as "subnet 10.0.5.0/24"')
+
+        def make(shared: RecordMap) -> Changes:
+            return {CONFLICT + winner.key: None for winner, _ in shared.conflicts if keys is None or winner.key in keys}
+
+        return self.change(make, arguments)
 
     def show(self, arguments: Arguments) -> Deferred[Answer]:
         """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
@@ -280,6 +289,7 @@ class ConfigCommands:
             shared = current.shared
             values = document.values_of(current.settings) if is_effective else self.manager.consistent_values(shared)
             left_out = {} if is_effective else {key: shared.values[key] for key in shared.values.keys() - values.keys()}
+            values = {**labels.values_of(shared), **values}
             local_only = document.values_of(current.local).keys() - values.keys()
             toml = document.write_comments(
                 left_out, () if is_effective else current.rejected.keys() - left_out
@@ -438,16 +448,18 @@ def _as_request_error(error: Exception) -> Exception:
 
 
 def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
-    keys = sorted(difference, key=lambda key: (key.startswith((*_HOSTS, entries.DENY)), key))
+    keys = sorted(difference, key=lambda key: (key.startswith((*_HOSTS, entries.DENY, LABEL)), key))
     added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
     return {
-        "changes": [
-            {"key": key, "before": entries.display(difference[key][0]), "after": entries.display(difference[key][1])}
-            for key in keys[:limit]
-        ],
+        "changes": [_difference_row(key, *difference[key]) for key in keys[:limit]],
         "changes_left_out": max(0, len(keys) - limit),
         "counts": {"added": added, "changed": len(keys) - added - removed, "removed": removed},
     }
+
+
+def _difference_row(key: str, before: str | None, after: str | None) -> Answer:
+    show = labels.display if key.startswith(LABEL) else entries.display
+    return {"key": key, "before": show(before), "after": show(after)}
 
 
 def _change_row(change: Change, limit: int) -> Answer:

@@ -9,10 +9,10 @@ from typing import Final
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...settings import dhcp
 from ...settings.addresses6 import is_ipv6
+from ...settings.labels import read_label
 from ...settings.options import is_option
 from ...settings.value_types import BadValue, excerpt
 from ...swarm import MAX_NAME_BYTES
-from ..shared_config import labels
 from ..shared_config.edits import HostEdit, Network, Reserved
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, mac_argument, string_argument
 from .rows import ETHERNET_SIZE, HOST_FIELDS
@@ -66,10 +66,10 @@ def label_argument(arguments: Arguments) -> str | None:
     """Read the argument ``label``; "" removes a label, and None leaves it."""
     if arguments.get("label") is None:
         return None
-    label = " ".join(string_argument(arguments, "label", labels.MAX_LENGTH).split())
-    if any(char < " " or "\x7f" <= char <= "\x9f" or "\ud800" <= char <= "\udfff" for char in label):
-        raise RequestError('"label" must be text without control characters')
-    return label
+    try:
+        return read_label(string_argument(arguments, "label", MAX_SEARCH))
+    except BadValue as error:
+        raise RequestError(str(error)) from None
 
 
 def device_argument(arguments: Arguments) -> bytes:

@@ -16,6 +16,7 @@ from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings import dhcp
 from ...settings.addresses import read_ipv4, read_mac
+from ...settings.labels import LABELS
 from ..logs.recent import RecentEvents
 from ..shared_config import labels
 from ..shared_config.edits import Network
@@ -62,7 +63,7 @@ class ReservationList:
     def row(self, host: Reservation) -> Answer:
         """Convert a reservation in force to an API row."""
         mac = next(iter(host.hardware_addresses), b"")
-        label = _label(host) or labels.label_of(self._manager.shared, mac)
+        label = _label(host) or self._label_apart(mac)
         subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
         return reservation_row(host) | {"label": label, "subnets": subnets}
 
@@ -86,7 +87,10 @@ class ReservationList:
     def label_of(self, mac: bytes) -> str | None:
         """Return the label of a device."""
         given = filter(None, map(_label, self._node.config.policy.hosts.with_mac(mac)))
-        return next(given, None) or labels.label_of(self._manager.shared, mac)
+        return next(given, None) or self._label_apart(mac)
+
+    def _label_apart(self, mac: bytes) -> str | None:
+        return self._manager.effective.local[LABELS].get(mac) or labels.label_of(self._manager.shared, mac)
 
     def with_labels(self, page: Answer) -> Answer:
         """Add the devices' labels to a page of leases."""
@@ -113,7 +117,7 @@ class ReservationList:
                 "deny": fields.get("deny", False),
                 "in_force": key not in inactive,
                 "why_not": inactive.get(key),
-                "label": fields.get(dhcp.NAME.name) or labels.label_of(manager.shared, fields["mac"][0]),
+                "label": fields.get(dhcp.NAME.name) or self._label_apart(fields["mac"][0]),
                 "subnets": self._subnets(
                     int(fields["address"]) if "address" in fields else None, fields.get(dhcp.IN_SUBNETS.name, ())
                 ),
@@ -144,7 +148,8 @@ class ReservationList:
     def device_called(self, name: str) -> bytes | None:
         """Return the chaddr of the denied, reserved or unserved device with this name, which must be unique."""
         wanted = name.strip()
-        found = [mac.ljust(CHADDR_SIZE, b"\0") for mac in labels.called(self._manager.shared, wanted)]
+        own = [mac for mac, label in self._manager.effective.local[LABELS].items() if label.lower() == wanted.lower()]
+        found = [mac.ljust(CHADDR_SIZE, b"\0") for mac in own or labels.called(self._manager.shared, wanted)]
         unserved = self._node.decisions.called(wanted.encode(errors="replace"))
         found = found or [chaddr for chaddr in unserved if self._node.inspect.slots.client(chaddr) is None]
         if len(found) > 1:

@@ -15,6 +15,7 @@ MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
 MAX_QUOTED = 40  # characters of an unknown name
 MAX_IGNORED = 32  # unknown names in a response
 DRY_RUN = "dry_run"
+BASE_VERSION = "base_version"
 _DRY_RUN = boolean("Only validate, and report the changes", default=False)
 _LIKE_DRY_RUN = re.compile("dry.?run", re.IGNORECASE)
 _RECEIPT = {
@@ -100,7 +101,8 @@ class Endpoint:
 
     def _query(self, query: Iterable[tuple[str, str]]) -> tuple[dict[str, str], list[str]]:
         known = [name for name in self.all_parameters if not self.is_in_path(name)]
-        is_lenient = known == [DRY_RUN] and not self._is_strict  # these endpoints have always ignored the query
+        # Endpoints without parameters of their own have always ignored the query.
+        is_lenient = self.is_change and set(known) <= {DRY_RUN, BASE_VERSION} and not self._is_strict
         given: dict[str, str] = {}
         ignored = []
         for name, value in query:

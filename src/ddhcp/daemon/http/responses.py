@@ -395,12 +395,11 @@ _OUTCOME = {  # absent after a dry run
 _CONSEQUENCES = {
     "warning": string("What the absence of a partner means for the change"),
     "clients_affected": unsigned("Running leases whose address the change takes away"),
+    "affected": array(record(address=string(), client=nullable(string("Untrusted text"))), "The first of those leases"),
 }
 CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME, **_CONSEQUENCES)
-_LABELLED = unsigned("Changed labels that are not part of a reservation, and so not among the changes")
 IMPORTED = with_optional(
     record(**_DIFFERENCE["properties"], ignored_columns=array(string(), "Columns with content that was not read")),
-    labelled=_LABELLED,
     **_OUTCOME,
     **_CONSEQUENCES,
 )
@@ -497,7 +496,6 @@ SHARED_HOSTS = with_optional(
     **_OUTCOME,
     **_CONSEQUENCES,
     blocked_by=nullable(_BLOCKING_LEASE),
-    labelled=_LABELLED,
 )
 _HOSTS = array(
     record(

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ...control_protocol.client_search import COLUMNS
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT
+from ...settings import labels
 from ...swarm import MAX_NAME_BYTES
 from ..api.arguments import MAX_NUMBER, MAX_SEARCH
 from ..api.client_commands import ONLY
 from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
-from ..shared_config import labels
 from . import dashboard_routes, responses, spreadsheets
 from .endpoint import Endpoint
 from .json_schema import array, boolean, csv_file, integer, mapping, record, string, unsigned, with_optional
@@ -18,6 +18,7 @@ PREFIX = "/api/v1"
 EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
 CONFIG = "/config"
 HOSTS_CSV = "/hosts.csv"
+_DENIED = "/denied/{mac}"
 UPLOADS = frozenset({("PUT", CONFIG), ("POST", f"{CONFIG}/merge"), ("POST", HOSTS_CSV)})  # take larger bodies
 MAX_SKIPPED = 65536  # a sorted client list keeps all skipped rows in memory
 MAX_BLOCKS = 1 << 32
@@ -153,7 +154,7 @@ ENDPOINTS = (
     ),
     Endpoint(
         "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS,
-        {**_DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET},
+        {**_DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET, **_EDIT},
         errors=(409,),
     ),
     Endpoint(
@@ -165,8 +166,8 @@ ENDPOINTS = (
         {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}, errors=(409,),
     ),
     Endpoint("POST", "/end-wait", "end-wait", "Stop waiting for unknown leases to expire", responses.WAITS_ENDED),
-    Endpoint("PUT", "/denied/{mac}", "deny", "Deny a device on all nodes", responses.CHANGE, _MAC, errors=(409,)),
-    Endpoint("DELETE", "/denied/{mac}", "allow", "Allow a denied device again", responses.CHANGE, _MAC, errors=(409,)),
+    Endpoint("PUT", _DENIED, "deny", "Deny a device on all nodes", responses.CHANGE, _MAC | _EDIT, errors=(409,)),
+    Endpoint("DELETE", _DENIED, "allow", "Allow a denied device again", responses.CHANGE, _MAC | _EDIT, errors=(409,)),
     Endpoint("GET", "/subnets", Queries.subnets, "List subnets and their utilisation", responses.SUBNETS),
     Endpoint(
         "GET", "/subnets/{network}", "subnet-settings", "Get a subnet's own settings; empty ones are inherited",
@@ -186,7 +187,7 @@ ENDPOINTS = (
         body=with_optional(
             record(toml=string()),
             source=_SOURCE,
-            prune=boolean("Remove all subnets, reservations and denied devices if the document has none"),
+            prune=boolean("Remove all subnets, reservations, labels and denied devices if the document has none"),
             **_EDIT,
         ) | _NO_OTHER_KEYS,
     ),

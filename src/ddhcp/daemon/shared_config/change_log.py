@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from .records import CHANGE, Changes, Record, RecordMap, is_entry
+from .records import CHANGE, Changes, Record, RecordMap, operators_value
 
 MAX_VERSIONS: Final = 50
 MAX_BYTES: Final = 16 << 20  # of all versions together: about 125,000 changed reservations
@@ -37,7 +37,7 @@ class Change:
     def _content(self) -> tuple[Origin, Difference]:
         try:
             by, command, rows = json.loads(self.record.value or "")[:3]
-            difference = {key: (_text(before), _text(after)) for key, (before, after) in rows.items() if is_entry(key)}
+            difference = _edited({key: (_text(before), _text(after)) for key, (before, after) in rows.items()})
             return Origin(str(by), str(command)), difference
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
             return Origin(), {}
@@ -49,7 +49,7 @@ class Change:
 
     @property
     def difference(self) -> Difference:
-        """The entries that the change added, altered or removed."""
+        """The entries and labels that the change added, altered or removed."""
         return self._content[1]
 
 
@@ -57,6 +57,12 @@ def _text(value: object) -> str | None:
     if value is None or isinstance(value, str):
         return value
     raise TypeError
+
+
+def _edited(rows: Difference) -> Difference:
+    """Keep the rows of entries and labels. A name that a device has sent counts as no label."""
+    pairs = {key: (operators_value(key, before), operators_value(key, after)) for key, (before, after) in rows.items()}
+    return {key: pair for key, pair in pairs.items() if pair != (None, None)}
 
 
 def changes_of(shared: RecordMap) -> list[Change]:
@@ -122,5 +128,5 @@ def state_after(shared: RecordMap, version: int) -> RecordMap:
 
 
 def difference_of(before: RecordMap, changes: Changes) -> Difference:
-    """Pair the new values of the changed entries with their old ones."""
-    return {key: (before.values.get(key), value) for key, value in changes.items() if is_entry(key)}
+    """Pair the new values of the changed entries and labels with their old ones."""
+    return _edited({key: (before.value_of(key), value) for key, value in changes.items()})

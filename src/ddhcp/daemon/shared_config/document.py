@@ -11,19 +11,21 @@ from typing import Any
 from ...console.errors import StartError
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
+from ...settings.labels import LABELS
 from ...settings.line_numbers import Place, line_of
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
 from ...settings.toml_syntax import decode
 from ...settings.value_types import toml, toml_key
-from . import dual_stack
+from . import dual_stack, labels
 from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, shared_fields, table_key, unused_key
-from .records import ORDER, Values
+from .records import LABEL, ORDER, Values
 
 _Convert = Callable[[Any], object]  # from a setting's value to TOML
 _INACTIVE = "# Not in force on this node, which apply accepts: "
-_LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key)  # settings with one entry per item
+# Settings with one record per item.
+_LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key, LABELS.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +102,7 @@ def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], Any, _Conv
         if table is not dhcp.RESERVATION and keys != sorted(keys):
             found[ORDER + name] = keys
     parts = dual_stack.split({key: json.dumps(value) for key, value in found.items()})
-    return {key: value for key, value in parts.items() if value is not None}
+    return {**{key: value for key, value in parts.items() if value is not None}, **labels.to_values(settings[LABELS])}
 
 
 def write(values: Values) -> str:
@@ -116,6 +118,8 @@ def write(values: Values) -> str:
     parts = [(f"[{name}]\n" if name else "") + _lines(fields) for name, fields in sections.items() if fields]
     for table in reversed(TABLES.values()):  # reservations, the longest list, come last
         parts += [f"[[{table.name}]]\n{_lines(json.loads(values[key]))}" for key in keys_of(table, values)]
+    if given := {x.removeprefix(LABEL): labels.text_of(values[x]) for x in sorted(values) if x.startswith(LABEL)}:
+        parts.append(f"[{LABELS.key}]\n{_lines(given)}")
     return "\n".join(parts)
 
 

@@ -20,7 +20,7 @@ from ...settings.options6 import DNS_SERVERS, code6_of, option6_key
 from ...settings.value_types import did_you_mean, excerpt
 from . import dual_stack
 from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, TABLES, keys_of, option_key, try_parse, unused_key
-from .records import IPV6, ORDER, Changes, RecordMap, Values
+from .records import IPV6, LABEL, ORDER, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
 Network = IPv4Network | IPv6Network
@@ -63,14 +63,14 @@ class HostEdit:
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     """Replace the shared configuration with that of a file.
 
-    Subnets, reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
-    ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
+    Subnets, reservations, labels and the deny list are often maintained by command, so a file that has none keeps them,
+    unless ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
     """
 
     def lacks(prefixes: tuple[str, ...]) -> bool:
         return not prune and not any(key.removeprefix(IPV6).startswith(prefixes) for key in wanted)
 
-    kept = [prefix for each in (_SUBNETS, (RESERVATION,), (DENY,)) if lacks(each) for prefix in each]
+    kept = [prefix for each in (_SUBNETS, (RESERVATION,), (DENY,), (LABEL,)) if lacks(each) for prefix in each]
     kept += [*(_POOLS if lacks((*_SUBNETS, *_POOLS)) else ()), schema.HISTORY.key]
     return {**{key: None for key in current if not key.removeprefix(IPV6).startswith(tuple(kept))}, **wanted}
 

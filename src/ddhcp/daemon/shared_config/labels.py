@@ -2,11 +2,12 @@
 
 Both are for people only. Unlike the host name of a reservation, they are never sent to a client or to DNS. A record
 holds either a name that the device has sent, as a string, or the operator's label, as an object, which version 0.4
-passes on unread. Where it can, a label is kept in the device's reservation instead, and so in backups and the log.
+passes on unread. Where it can, a label is kept in the device's reservation instead.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Iterable, Mapping
 from itertools import filterfalse
@@ -14,10 +15,11 @@ from operator import methodcaller
 from typing import Final
 
 from ...settings.addresses import read_mac
+from ...settings.labels import MAX_LENGTH, read_label
+from ...settings.value_types import BadValue, toml
 from .entries import DENY, RESERVATION
-from .records import IPV6, LABEL, MAX_ENTRIES, Changes, Record, RecordMap
+from .records import IPV6, LABEL, MAX_ENTRIES, Changes, Record, RecordMap, Values, operators_value
 
-MAX_LENGTH: Final = 64  # characters
 MAX_LABELS: Final = MAX_ENTRIES  # for which records.MAX_RECORDS leaves room
 
 
@@ -33,15 +35,45 @@ def label_of(shared: RecordMap, mac: bytes) -> str | None:
 
 
 def give(shared: RecordMap, given: Mapping[bytes, str]) -> Changes:
-    """Return the changes that set the labels of devices; "" removes one. Raises ValueError if there are too many."""
-    changes = {
-        LABEL + mac.hex(":"): json.dumps({"label": text}) if text else None
-        for mac, text in given.items()
-        if text != (label_of(shared, mac) or "")
-    }
-    if (added := len(changes.keys() - shared.labels.keys())) and len(shared.labels) + added > MAX_LABELS:
+    """Return the changes that set the labels of devices; "" removes one."""
+    removed = (LABEL + mac.hex(":") for mac, text in given.items() if not text and label_of(shared, mac))
+    return {**dict.fromkeys(removed), **to_values(given)}
+
+
+def require_room(before: RecordMap, after: RecordMap) -> None:
+    """Raise ValueError if an edit adds labels beyond the limit."""
+    if len(after.labels) > max(MAX_LABELS, len(before.labels)):
         raise ValueError(f"at most {MAX_LABELS} devices can have a label; remove some first")
-    return changes
+
+
+def to_values(given: Mapping[bytes, str]) -> Values:
+    """Return the values of the records that hold these labels."""
+    return {LABEL + mac.hex(":"): json.dumps({"label": text}) for mac, text in given.items() if text}
+
+
+def values_of(shared: RecordMap) -> Values:
+    """Return the values of the records that hold labels, without malformed ones, which no file could restore."""
+    found = {}
+    for key, record in shared.labels.items():
+        with contextlib.suppress(BadValue):
+            if _is_label(record) and (mac := read_mac(key.removeprefix(LABEL))):
+                found[mac] = read_label(_name(record))
+    return to_values(found)
+
+
+def text_of(value: str | None) -> str | None:
+    """Return the label or name in a record's value."""
+    try:
+        name = json.loads(value) if value else None
+    except (ValueError, RecursionError):
+        return None
+    name = name.get("label") if isinstance(name, dict) else name
+    return name[:MAX_LENGTH] if isinstance(name, str) else None
+
+
+def display(value: str | None) -> str | None:
+    """Format the value of a label's record as a TOML string."""
+    return None if value is None else toml(text_of(value) or "")
 
 
 def called(shared: RecordMap, name: str) -> list[bytes]:
@@ -69,13 +101,8 @@ def _unused(shared: RecordMap, keys: Iterable[str]) -> list[str]:
 
 
 def _is_label(record: Record | None) -> bool:
-    return record is not None and (record.value or "").startswith("{")
+    return record is not None and operators_value(record.key, record.value) is not None
 
 
 def _name(record: Record | None) -> str | None:
-    try:
-        name = json.loads(record.value) if record and record.value else None
-    except (ValueError, RecursionError):
-        return None
-    name = name.get("label") if isinstance(name, dict) else name
-    return name[:MAX_LENGTH] if isinstance(name, str) else None
+    return text_of(record.value) if record else None

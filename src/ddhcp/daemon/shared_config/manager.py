@@ -13,12 +13,12 @@ from ...console.errors import StartError
 from ...core import Node, NodeConfig
 from ...settings import Settings, schema
 from ..runtime.deferred import Deferred, settled
-from . import change_log, entries
+from . import change_log, entries, labels
 from .change_log import Origin
 from .host_index import HostIndex
 from .incremental import OwnHosts, amended
 from .overlay import Build, Effective, overlay
-from .records import CONFLICT, EMPTY, LABEL, Changes, Record, RecordMap, Values, is_entry, is_plausible
+from .records import CONFLICT, EMPTY, Changes, Record, RecordMap, Values, is_plausible
 from .storage import ConfigFile
 
 MAX_QUEUED: Final = 64  # edits and merges; more are refused
@@ -181,7 +181,7 @@ class ConfigManager:
             changes = {
                 key: value
                 for key, value in make(before).items()
-                if not is_entry(key) or not entries.is_equivalent(key, value, before.values.get(key))
+                if not entries.is_equivalent(key, value, before.value_of(key))
             }
             if not has_key and not all(entries.is_basic(k.removeprefix(CONFLICT), v) for k, v in changes.items()):
                 raise NotEditable(NEEDS_KEY)
@@ -189,10 +189,11 @@ class ConfigManager:
                 return _Outcome(Edit(before, changes))
             at, logged = int(time.time()), change_log.completed(before)
             shared = logged.edited(changes, author, name, at)
-            if not all(key.startswith(LABEL) for key in changes):
+            labels.require_room(before, shared)
+            difference = change_log.difference_of(before, changes)
+            if difference or any(key.startswith(CONFLICT) for key in changes):
                 stamp = Record("", None, logged.next_version(at), author, name, max(at, 1))
-                entry = change_log.describe(stamp, origin, change_log.difference_of(before, changes))
-                shared = change_log.completed(shared.merged([entry]))
+                shared = change_log.completed(shared.merged([change_log.describe(stamp, origin, difference)]))
             effective = self._following(current, shared)
             _require_valid(current, effective, changes, may_be_inactive)
             if not dry_run and (error := self._save(effective.shared)):
@@ -290,7 +291,7 @@ class ConfigManager:
 
     def _log_change(self, before: RecordMap, after: RecordMap) -> None:
         log = self.runtime.log
-        if after.latest is not None and after.values != before.values:
+        if after.latest is not None and (after.version != before.version or after.values != before.values):
             by = after.latest.author_name or after.latest.author
             log(logging.INFO, "config-changed", {"version": after.version, "by": by, "entries": len(after.values)})
         known = set(before.conflicts)

@@ -32,7 +32,7 @@ MAX_STEPS: Final = 32  # merges whose changed keys are remembered; an edit takes
 CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the loser of two concurrent edits
 ORDER: Final = "order "  # prefixes the key of a record that lists the order of subnets or classes
 CHANGE: Final = "change "  # prefixes the key of a record of the change log
-LABEL: Final = "label "  # prefixes a MAC address; the record keeps the name of a reserved or denied device
+LABEL: Final = "label "  # prefixes a MAC address; the record keeps a device's label or name: see labels.py
 IPV6: Final = "ipv6 "  # prefixes the key of a record that holds the IPv6 part of another
 ANNOTATIONS: Final = (CHANGE, LABEL)  # records for people, which do not affect what clients get
 _NO_ENTRIES: Final = (CONFLICT, *ANNOTATIONS)
@@ -47,6 +47,11 @@ Changes = Mapping[str, str | None]  # None removes the key
 def is_entry(key: str) -> bool:
     """Whether a key belongs to the configuration itself, rather than to a conflict or an annotation."""
     return not key.startswith(_NO_ENTRIES)
+
+
+def operators_value(key: str, value: str | None) -> str | None:
+    """Return a record's value if it is an entry or a label, which operators edit, and else None."""
+    return value if is_entry(key) or (key.startswith(LABEL) and value and value.startswith("{")) else None
 
 
 class Record(NamedTuple):
@@ -69,6 +74,11 @@ class Record(NamedTuple):
         """
         return self.version, self.author, self.edited_at, self.value or ""
 
+    @property
+    def is_edit(self) -> bool:
+        """Whether the record sets or removes an entry or a label, and so makes a new version."""
+        return is_entry(self.key) or any(operators_value(self.key, each) for each in (self.value, self.previous))
+
 
 @dataclass(slots=True)
 class _Index:
@@ -78,7 +88,7 @@ class _Index:
     changes: dict[str, Record] = field(default_factory=dict)  # like the next two, without tombstones
     labels: dict[str, Record] = field(default_factory=dict)
     losers: dict[str, Record] = field(default_factory=dict)
-    edits: list[tuple[int, str, str]] = field(default_factory=list)  # version, author and key of entries, ascending
+    edits: list[tuple[int, str, str]] = field(default_factory=list)  # version, author and key of edits, ascending
     tombstones: list[tuple[int, str]] = field(default_factory=list)  # version and key, ascending
     annotation_digests: list[int] = field(default_factory=lambda: [0] * BUCKETS)
 
@@ -87,18 +97,19 @@ class _Index:
 
     def update(self, removed: Iterable[Record], added: Iterable[Record]) -> None:
         for record in removed:
+            if record.is_edit:
+                del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
             if is_entry(record.key):
                 self.values.pop(record.key, None)
-                del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
             else:
                 self._others(record).pop(record.key, None)
                 self._toggle_digest(record)
             if record.value is None:
                 del self.tombstones[bisect_left(self.tombstones, (record.version, record.key))]
         for record in added:
-            if is_entry(record.key):
+            if record.is_edit:
                 self.edits.append((record.version, record.author, record.key))
-            else:
+            if not is_entry(record.key):
                 self._toggle_digest(record)
             if record.value is None:
                 self.tombstones.append((record.version, record.key))
@@ -154,6 +165,11 @@ class RecordMap:
         """The records of device names that are not deleted."""
         return self._index.labels
 
+    def value_of(self, key: str) -> str | None:
+        """Return the value of any record; None if it is missing or deleted."""
+        record = self.records.get(key)
+        return record.value if record else None
+
     @cached_property
     def bare_digests(self) -> tuple[int, ...]:
         """The digests without annotations, which a node of version 0.3 drops unless it has the swarm key."""
@@ -179,7 +195,7 @@ class RecordMap:
             at = self._end_of(*edits[at][:2])
 
     def records_of(self, version: int, author: str) -> list[Record]:
-        """Return the records of the entries that one edit has set or removed, and none since."""
+        """Return the records of the entries and labels that one edit has set or removed, and none since."""
         edits = self._index.edits
         found = edits[bisect_left(edits, (version, author)) : self._end_of(version, author)]
         return [self.records[key] for _, _, key in found]

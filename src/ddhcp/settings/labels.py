@@ -1,0 +1,53 @@
+"""The table ``[labels]``: what operators call their devices."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from .addresses import MAC
+from .setting import Setting
+from .value_types import BadValue, Text, excerpt
+
+MAX_LENGTH: Final = 64  # characters
+
+
+def read_label(value: object) -> str:
+    """Return a label with single spaces between its words. Raises :class:`BadValue`."""
+    label = " ".join(Text(empty=True).read(value).split())
+    if len(label) > MAX_LENGTH:
+        raise BadValue(f"a label has at most {MAX_LENGTH} characters")
+    if any(char < " " or "\x7f" <= char <= "\x9f" or "\ud800" <= char <= "\udfff" for char in label):
+        raise BadValue("a label must be text without control characters")
+    return label
+
+
+class _Labels:
+    metavar = "MAC=TEXT"
+
+    def read(self, value: object) -> Mapping[bytes, str]:
+        if not isinstance(value, dict):
+            raise BadValue(f"{excerpt(value)} is not a table; write [labels]")
+        found = {}
+        for name, given in value.items():
+            try:
+                mac, label = MAC.read(name), read_label(given)
+            except BadValue as error:
+                raise BadValue(str(error), (name,)) from None
+            if mac in found:
+                raise BadValue("this device has a label already", (name,))
+            found[mac] = label
+        return {mac: label for mac, label in found.items() if label}
+
+    def parse(self, text: str) -> Mapping[bytes, str]:
+        mac, _, label = text.partition("=")
+        return self.read({mac: label})
+
+    def describe(self) -> str:
+        return f"a table of MAC addresses and texts of up to {MAX_LENGTH} characters"
+
+
+LABELS: Setting[Mapping[bytes, str]] = Setting(
+    "labels", _Labels(), {}, "Labels of devices, which no client gets",
+    example={"02:00:5e:10:00:08": "Living room TV"}, reloadable=True,
+)  # fmt: skip

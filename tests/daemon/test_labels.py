@@ -1,0 +1,105 @@
+"""Labels of devices without a reservation are in backups and in the change log, like any other setting."""
+
+from __future__ import annotations
+
+import pytest
+from served_cluster import ServedCluster
+from test_api import lease
+from test_shared_reservations import PHONE, PRINTER
+
+from ddhcp.settings import parse, render
+
+HOST = f"/hosts/{PRINTER}"
+LABEL = 'Télé "du" salon \\ #1'
+POLICY = 'dhcp.lease-time = "1h"'
+
+
+@pytest.fixture
+def cluster():
+    with ServedCluster() as made:
+        lease(made.swarm, 1, 1, b"android-17")
+        made.api("PUT", "/config", {"toml": POLICY})
+        made.api("PUT", HOST, {"label": LABEL})
+        yield made
+
+
+def label(cluster):
+    (row,) = cluster.run(1, "leases")["leases"]
+    return row["label"]
+
+
+def test_a_backup_brings_labels_back(cluster):
+    backup = cluster.run(2, "config-show")["toml"]
+    cluster.api("PUT", "/config", {"toml": POLICY})
+    assert label(cluster) == LABEL  # as for reservations, only pruning removes all
+    cluster.api("PUT", "/config", {"toml": POLICY, "prune": True})
+    assert label(cluster) is None
+    cluster.api("PUT", f"/hosts/{PHONE}", {"label": "given later"})
+    answer = cluster.api("PUT", "/config", {"toml": backup, "prune": True})
+    assert (answer["counts"], answer["ignored"]) == ({"added": 1, "changed": 0, "removed": 1}, [])
+    assert (label(cluster), cluster.run(2, "config-show")["toml"]) == (LABEL, backup)
+    assert cluster.api("PUT", "/config", {"toml": backup, "prune": True})["changes"] == []
+
+
+def test_a_backup_with_labels_is_a_valid_file(cluster):
+    settings = parse(cluster.run(0, "config-show")["toml"].encode(), "backup")
+    assert list(parse(render.effective(settings).encode(), "printed").given["labels"].values()) == [LABEL]
+
+
+def test_a_label_is_logged_undone_and_restored(cluster):
+    cluster.api("POST", "/config/merge", {"toml": f'[labels]\n"{PRINTER.replace(":", "-")}" = " Hall  TV"'})
+    merged, first = cluster.run(2, "config-log")["log"][:2]
+    assert [(x["key"], x["after"]) for x in merged["changes"]] == [(f"label {PRINTER.lower()}", '"Hall TV"')]
+    cluster.run(2, "config-rollback")
+    assert label(cluster) == LABEL
+    cluster.api("PUT", HOST, {"label": ""})
+    assert label(cluster) is None
+    cluster.run(2, "config-restore", version=first["version"])
+    assert label(cluster) == LABEL
+
+
+def test_undoing_a_reservation_keeps_the_label(cluster):
+    cluster.api("PUT", HOST, {"name": "tv"})
+    cluster.run(2, "config-rollback")
+    assert (label(cluster), cluster.api("GET", "/reservations")["hosts"]) == (LABEL, [])
+
+
+def test_a_name_that_a_device_has_sent_is_no_label(cluster):
+    cluster.run(0, "deny", mac=PHONE, device_name="android-18")
+    assert "android-18" not in str(cluster.run(2, "config-log")) + cluster.run(2, "config-show")["toml"]
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ('tv = "TV"', "hardware address"),
+        (f'"{PHONE}" = "{"x" * 65}"', "64 characters"),
+        (f'"{PHONE}" = []', "not text"),
+    ],
+)
+def test_a_bad_label_is_refused_at_its_line(cluster, line, message):
+    (problem,) = cluster.api("PUT", "/config", {"toml": f"[labels]\n{line}"}, status=400)["error"]["problems"]
+    assert (problem["line"], message in problem["message"]) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("PUT", HOST, {"label": "mine"}),
+        ("PUT", "/config", {"toml": POLICY, "prune": True}),
+        ("PUT", f"/denied/{PRINTER}", None),
+        ("DELETE", f"/denied/{PHONE}", None),
+        ("DELETE", f"/hosts/{PHONE}", None),
+    ],
+)
+def test_a_change_on_an_earlier_version_is_refused(cluster, method, path, body):
+    def send(version, status):
+        if body is None:
+            return cluster.api(method, f"{path}?base_version={version}", status=status)
+        return cluster.api(method, path, body | {"base_version": version}, status=status)
+
+    cluster.run(0, "deny", mac=PHONE)
+    seen = cluster.run(0, "reserve-host", mac=PHONE, name="phone")["version"]
+    current = cluster.run(2, "reserve-host", mac=PRINTER, label="somebody else's")["version"]
+    assert "has changed" in send(seen, 409)["error"]["text"]
+    assert send(current, 200)["changes"]
