@@ -7,7 +7,6 @@ from test_shared_config import Cluster
 
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.forms.fields import FORMS, describe_forms
-from ddhcp.daemon.shared_config import entries
 from ddhcp.settings import Setting
 from ddhcp.settings.value_types import Choice
 
@@ -119,6 +118,6 @@ def test_bad_input_names_its_field_and_changes_nothing(cluster, request_, messag
 
 
 def test_a_new_setting_appears_in_its_form(monkeypatch):
-    monkeypatch.setitem(entries.FIELDS["subnet"], "colour", Setting("colour", Choice("red", "blue"), "red", "Its hue"))
+    monkeypatch.setitem(FORMS["subnet"], "colour", Setting("colour", Choice("red", "blue"), "red", "Its hue"))
     field = describe_forms()["forms"]["subnet"]["fields"][-1]
     assert (field["name"], field["help"], field["choices"]) == ("colour", "Its hue", ["red", "blue"])

@@ -24,6 +24,7 @@ _FIELD = record(
     options=nullable(integer("For a table of options, their DHCP version")),
     required=boolean(),
     group=nullable(string("Title of its group; null for the most common fields")),
+    network=nullable(string("The only subnet that has this field")),
     families=array(integer(), "The IP versions of the subnets that need it"),
 )
 _OPTIONS = array(record(name=string(), code=unsigned(), accepts=string()))
@@ -113,6 +114,7 @@ ENDPOINTS = (
     ),
     Endpoint("GET", "/config/status", Queries.config_status, "List edit conflicts and overrides", _CONFIG_STATUS),
     Endpoint(
-        "POST", "/config/resolve", "config-resolve", "Clear the edit conflicts", responses.CHANGE, errors=(409,)
+        "POST", "/config/resolve", "config-resolve", "Clear the edit conflicts", responses.CHANGE, errors=(409,),
+        body=with_optional(record(), keys=array(string(), "Only the conflicts of these entries")),
     ),
 )  # fmt: skip

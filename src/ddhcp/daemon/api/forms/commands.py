@@ -8,6 +8,7 @@ from ....control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
 from ....core import Node
 from ....settings import Settings, dhcp
 from ....settings.addresses import read_ipv4, read_mac
+from ....settings.addresses6 import FOLLOWED
 from ....settings.value_types import MAX_TEXT
 from ...runtime.deferred import Deferred
 from ...shared_config import document, entries, labels
@@ -29,6 +30,8 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
     """
     form, about = _form(arguments), string_argument(arguments, "about", 2 * MAX_SUBJECT)
     current, inactive = config.manager.effective, config.manager.inactive()
+    if form == dhcp.SUBNET.name:
+        about = _follower_of(config.manager.runtime.node, about) or about
 
     def work() -> Answer:
         shared, local = current.shared.values, _own_values(current.local, form)
@@ -71,6 +74,16 @@ def set_entry(node: Node, config: ConfigCommands, arguments: Arguments) -> Defer
         return {**changes, **labels.give(shared, dict.fromkeys(_macs(changes) if has_label else (), ""))}
 
     return config.change(make, arguments, counts_clients=True)
+
+
+def _follower_of(node: Node, network: str) -> str | None:
+    """Name the entry ``::/64`` from which the subnet of this prefix derives, if it does."""
+    policy = node.config.policy
+    derived = next((each for each in policy.subnets6 if each.is_followed and str(each.network) == network), None)
+    follower = derived and policy.follower(derived.interface)
+    if follower is None:
+        return None
+    return str(FOLLOWED) if follower.name == str(FOLLOWED) else f"{FOLLOWED} {follower.name}"
 
 
 def _macs(changes: Changes) -> list[bytes]:

@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from ....settings import Entry, Setting, dhcp
+from ....settings.addresses6 import FOLLOWED
 from ....settings.families import read_fields
 from ....settings.value_types import BadValue, ListOf, excerpt
 from ...shared_config import dual_stack, edits
-from ...shared_config.entries import FIELDS, OPTION, OPTION6, SCALARS, TABLES, keys_of, table_key, unused_key
+from ...shared_config.entries import OPTION, OPTION6, SCALARS, TABLES, keys_of, shared_fields, table_key, unused_key
 from ...shared_config.records import IPV6, ORDER, Changes, Values
 from ..arguments import RequestError
 from .fields import FORMS, GLOBAL, OPTION_TABLES
@@ -100,9 +101,12 @@ def _key_of(form: str, fields: Mapping[str, Any]) -> str:
             option = f".{error.path[0]}" if name in OPTION_TABLES and error.path else ""
             raise BadValue(f"{name}{option}: {error}") from None
 
-    if unknown := fields.keys() - FIELDS[form].keys():
+    known = shared_fields(form, fields)
+    if misplaced := (fields.keys() - known.keys()) & FORMS[form].keys():
+        raise BadValue(f"{min(misplaced)}: is not a shared setting, except in {FOLLOWED}; use each server's own file")
+    if unknown := fields.keys() - known.keys():
         raise BadValue(f"this version of ddhcp does not know the entry's {excerpt(min(unknown))}; use a newer server")
-    return table_key(TABLES[form], Entry(read_fields(FIELDS[form], fields, read), ()))
+    return table_key(TABLES[form], Entry(read_fields(known, fields, read), ()))
 
 
 def _patched(fields: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,9 +9,10 @@ from ....core.policy import OWN_OPTIONS, OWN_OPTIONS6
 from ....dhcp import OPTIONS
 from ....dhcp.constants import OPT_SERVER_ID
 from ....settings import Setting, dhcp, schema
+from ....settings.addresses6 import FOLLOWED
 from ....settings.render import default_of
 from ....settings.value_types import BOOLEAN, Choice
-from ...shared_config.entries import FIELDS, SCALARS, TABLES
+from ...shared_config.entries import FIELDS, SCALARS, TABLES, shared_fields
 from ..arguments import Answer
 from .text import text_of
 
@@ -20,6 +21,7 @@ _GLOBAL_OPTIONS: Final = (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6)
 FORMS: Final[Mapping[str, Mapping[str, Setting[object]]]] = {
     GLOBAL: {**SCALARS, **{each.key: each for each in _GLOBAL_OPTIONS}},
     **FIELDS,
+    dhcp.SUBNET.name: shared_fields(dhcp.SUBNET.name, {dhcp.SUBNET_NETWORK.name: FOLLOWED}),
 }
 # Settings that are tables of options, and the DHCP version of those options.
 OPTION_TABLES: Final = {dhcp.OWN_OPTIONS.name: 4, dhcp.OWN_OPTIONS6.name: 6, dhcp.CLASS_SENDS.name: 4}
@@ -31,7 +33,7 @@ _FIRST: Final[Mapping[str, tuple[Setting[object], ...]]] = {
     dhcp.CLASS.name: (dhcp.CLASS_NAME, dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.OWN_OPTIONS),
     dhcp.SUBNET.name: (
         dhcp.SUBNET_NETWORK, dhcp.NAME, dhcp.SUBNET_RANGES, dhcp.PREFIX_POOLS, dhcp.SUBNET_ROUTERS, dhcp.SUBNET_RELAYS,
-        dhcp.LEASE_TIME, dhcp.OWN_OPTIONS,
+        dhcp.SUBNET_INTERFACE, dhcp.LEASE_TIME, dhcp.OWN_OPTIONS,
     ),
 }  # fmt: skip
 _GROUPS: Final = {
@@ -96,5 +98,6 @@ def _field(form: str, name: str, setting: Setting[object]) -> Answer:
         "options": OPTION_TABLES.get(name),
         "required": table is not None and name in table.required,
         "group": None if is_first else _TABLE_GROUPS.get(setting.table) or _GROUPS.get(setting.name, "Other settings"),
+        "network": str(FOLLOWED) if setting is dhcp.SUBNET_INTERFACE else None,
         "families": list(_SUBNET_FAMILIES.get(name, (4, 6)) if table is dhcp.SUBNET else (4, 6)),
     }

@@ -3,7 +3,7 @@
 import { send } from "./api.js";
 import { refresh } from "./data.js";
 import { Difference, totals } from "./difference.js";
-import { duration, nodeName, plain, plural, shortList } from "./format.js";
+import { count, duration, nodeName, plain, plural, shortList } from "./format.js";
 import { Dialog, Prose, showNotice } from "./parts.js";
 import { askForToken, keepPerson, session } from "./session.js";
 import { html, shared, useEffect, useRef, useState } from "./view.js";
@@ -18,11 +18,12 @@ let opened = 0;
 // change.request(FormData) resolves to {method, path, query, body}. change.fields(error) renders the inputs.
 // change.action: the button's text. change.done: the message on success. Optional:
 // - version: the version of the configuration that the user has seen.
-// - isWhole: the request replaces everything, so it cannot be repeated on top of somebody else's change.
+// - isWhole: the request replaces or undoes whatever is there, so it cannot be repeated on top of somebody else's change.
 // - isImmediate: the request is no change of the configuration, so there is no difference to review.
 // - isReady: the fields are filled in, so the review starts at once.
 // - onDone(answer), and onProblems(problems), which takes over the errors in a document.
 export const openChange = (change) => current.set({ ...change, key: ++opened });
+addEventListener("hashchange", () => current.set(null)); // Back must not leave a form open over another page
 
 export function checkedFile(file) {
   if (file.size > MAX_FILE_BYTES) throw new Error(`${file.name} is larger than ${MAX_FILE_BYTES >> 20} MiB.`);
@@ -55,18 +56,24 @@ function report(done, answer) {
   showNotice([summary, ...warnings].join(" "), warnings.length > 0);
 }
 
-// A label outside a reservation is no entry of the configuration, so the difference lacks it.
-function summaryOf(answer) {
-  const parts = [answer.changes.length && totals(answer), answer.labelled && `${plural(answer.labelled, "label")} changed`];
-  return parts.filter(Boolean).join(", ") || totals(answer);
+function Affected({ clients_affected: total, affected = [] }) {
+  const more = total - affected.length;
+  return html`
+    <div id="affected" class="warning">
+      <p>${plural(total, "running lease")} will not be renewed:</p>
+      <ul class="small">
+        ${affected.map(({ address, client }) => html`<li><span class="mono">${address}</span> ${plain(client)}</li>`)}
+        ${more > 0 && html`<li>and ${count(more)} more</li>`}
+      </ul>
+    </div>`;
 }
 
 function Review({ answer }) {
   const hit = answer.clients_affected;
   return html`
     ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
-    <p><strong>${summaryOf(answer)}.</strong> ${hit === 0 && "No client loses its address."}</p>
-    ${hit > 0 && html`<p class="warning">${plural(hit, "running lease")} will not be renewed.</p>`}
+    <p><strong>${totals(answer)}.</strong> ${hit === 0 && "No client loses its address."}</p>
+    ${hit > 0 && html`<${Affected} ...${answer} />`}
     ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
     <${Difference} ...${answer} />`;
 }

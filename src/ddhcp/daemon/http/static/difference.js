@@ -28,8 +28,14 @@ function Line({ sign, name, value, other }) {
     </li>`;
 }
 
+// Without an entry for their order, subnets and classes are sorted. Its removal must not look like theirs.
+function explained(change) {
+  const [, kind] = change.key.match(/^order (subnet|class)$/) ?? [];
+  return kind ? { key: `${kind} order`, before: change.before ?? "sorted", after: change.after ?? "sorted" } : change;
+}
+
 export function Difference({ changes, changes_left_out: leftOut }) {
-  const shown = changes.slice(0, MAX_SHOWN);
+  const shown = changes.slice(0, MAX_SHOWN).map(explained);
   const more = changes.length - shown.length + leftOut;
   return html`
     <ul class="difference mono">

@@ -63,7 +63,8 @@ function Options({ field, value = {}, known, suggested, error }) {
 function Fields({ schema, form, values, local, error }) {
   const [network, setNetwork] = useState(values.network ?? "");
   const family = form === "subnet" && network.includes(":") ? 6 : 4;
-  const fields = schema.forms[form].fields.filter((field) => field.families.includes(family) || field.name in values);
+  const applies = (field) => field.families.includes(family) && (field.network ?? network.trim()) === network.trim();
+  const fields = schema.forms[form].fields.filter((field) => applies(field) || field.name in values);
   const show = (field) => (field.options ? html`
     <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error}
       known=${field.options === 6 || family === 6 ? schema.options6 : schema.options}
@@ -134,14 +135,17 @@ export function EntryFacts({ entry, without = [] }) {
 }
 
 export function removeEntry(key, version, onDone) {
+  const isSubnet = key.startsWith("subnet ");
   openChange({
     title: `Delete ${plain(key)}`,
     help: "Applies to all servers.",
     version,
     onDone,
-    request: () => (key.startsWith("reservation ")
+    fields: () => isSubnet && html`<label><input type="checkbox" name="prune" defaultChecked /> Delete its reservations too</label>`,
+    isReady: true,
+    request: (data) => (key.startsWith("reservation ")
       ? entryRequest({ form: "reservation", key, remove: true })
-      : { method: "POST", path: "config/remove", body: { keys: [key] } }),
+      : { method: "POST", path: "config/remove", body: { keys: [key], prune: data.has("prune") } }),
     action: "Delete",
     isDestructive: true,
     done: "Deleted.",

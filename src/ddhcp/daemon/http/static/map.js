@@ -4,7 +4,7 @@
 import { count, ipv4Number, plain } from "./format.js";
 
 export const CELLS = 4096;
-const SMALLEST = 64; // blocks in the closest view
+export const SMALLEST = 64; // blocks in the closest view
 const [TENTATIVE, CLAIMED, CLAIMING, OURS, BLOCKED] = [1, 2, 3, 4, 5];
 const VERBS = { [TENTATIVE]: "requested by", [CLAIMED]: "owned by", [CLAIMING]: "being claimed by", [OURS]: "owned by", [BLOCKED]: "never used," };
 

@@ -41,7 +41,7 @@ const PAGES = [
   [/^config-|plans-differ/, href("changes"), "Open the changes"],
   [/^reservations-/, href("devices", "", { show: "reserved" }), "Open the reservations"],
   [/^interface-unserved|^relay-/, href("subnets"), "Open the subnets"],
-  [/dns-|no-router|router-outside/, href("settings"), "Open the settings"],
+  [/dns-|no-router$|router-outside|router-silent/, href("settings"), "Open the settings"],
   [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
 ];
 
@@ -51,11 +51,13 @@ export function Command({ name, argument }) {
   return html`<${Action} run=${run}>${change.title}<//>`;
 }
 
-// A button for each command in a text that the dashboard can run.
-export function Commands({ text }) {
+// The commands in a text that the dashboard can run.
+export function commandsIn(text) {
   const found = new Map([...text.matchAll(COMMAND)].map(([whole, name, quoted, word]) => [whole, { name, argument: quoted ?? word }]));
-  return [...found.values()].filter(({ name }) => Object.hasOwn(COMMANDS, name)).map((each) => html`<${Command} ...${each} />`);
+  return [...found.values()].filter(({ name }) => Object.hasOwn(COMMANDS, name));
 }
+
+export const Commands = ({ text }) => commandsIn(text).map((each) => html`<${Command} ...${each} />`);
 
 // `networks`: the subnets that have a page.
 export function Problem({ problem: { name, level, text }, networks }) {

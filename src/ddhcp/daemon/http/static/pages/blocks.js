@@ -3,7 +3,7 @@
 import { withQuery } from "../api.js";
 import { status, useData } from "../data.js";
 import { count } from "../format.js";
-import { BlockMap, CELLS, extentOf, zoomed } from "../map.js";
+import { BlockMap, CELLS, extentOf, SMALLEST, zoomed } from "../map.js";
 import { Empty, Head, Loading, Panel } from "../parts.js";
 import { setQuery } from "../route.js";
 import { theme } from "../theme.js";
@@ -58,21 +58,23 @@ function NetworkMap({ pool, network }) {
   if (!loaded.data) return html`<${Loading} ...${loaded} />`;
   const map = new BlockMap(loaded.data, pool, isDark);
   const isWhole = view[1] === extent[1];
+  const isClosest = view[1] <= SMALLEST;
   function zoom(factor, cell = null) {
+    if (factor < 1 && isClosest) return setCursor(cell); // a touch screen has no other way to point
     setView(zoomed(loaded.data, extent, factor, cell));
-    setCursor(null);
+    return setCursor(null);
   }
   return html`
     <div class="head">
-      <p id="map-window" class="quiet mono">${map.window}</p>
+      <p id="map-window" class="quiet">${map.window}</p>
       <div class="tools" role="group" aria-label="Zoom">
-        <button type="button" aria-label="Zoom in" onClick=${() => zoom(0.25)}>+</button>
+        <button type="button" aria-label="Zoom in" disabled=${isClosest} onClick=${() => zoom(0.25)}>+</button>
         <button type="button" aria-label="Zoom out" disabled=${isWhole} onClick=${() => zoom(4)}>−</button>
         <button type="button" disabled=${isWhole} onClick=${() => zoom(Infinity)}>All</button>
       </div>
     </div>
     <${Canvas} map=${map} highlighted=${highlighted} cursor=${cursor} onMove=${setCursor} onZoom=${zoom} />
-    <p id="map-cell" class="mono quiet" aria-live="polite">${cursor === null ? "Point at a cell, or use the arrow keys." : map.describe(cursor)}</p>
+    <p id="map-cell" class="quiet" aria-live="polite">${cursor === null ? "Choose a cell to see its addresses and owner." : map.describe(cursor)}</p>
     <${Legend} map=${map} highlighted=${highlighted} onHighlight=${setHighlighted} />`;
 }
 
@@ -80,7 +82,7 @@ export function Blocks({ query }) {
   const pool = status.use().data?.pool;
   const loaded = useData("subnets", { everyMs: 60000 });
   const subnets = loaded.data?.subnets ?? [];
-  const { network } = subnets.find((each) => each.network === query.subnet) ?? subnets[0] ?? {};
+  const { network } = subnets.find((each) => each.network === query.subnet) ?? subnets.find((each) => each.used) ?? subnets[0] ?? {};
   return html`
     <${Head} title="Blocks" tabs=${TABS}>
       ${network && html`
@@ -88,6 +90,7 @@ export function Blocks({ query }) {
           ${subnets.map((subnet) => html`<option value=${subnet.network}>${subnetLabel(subnet)}</option>`)}
         </select>`}
     <//>
+    <p class="quiet">Servers divide a subnet into blocks of addresses. Each block has one owner.</p>
     <${Panel}>
       <${Loading} ...${loaded} />
       ${pool && network && html`<${NetworkMap} key=${`${pool.network} ${network}`} pool=${pool} network=${network} />`}

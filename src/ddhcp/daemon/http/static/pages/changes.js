@@ -52,35 +52,38 @@ const undo = (version) => openChange({
   title: "Undo the last change",
   help: "Applies to all servers.",
   version,
+  isWhole: true,
   request: () => ({ method: "POST", path: "config/rollback", body: {} }),
   action: "Undo",
   isDestructive: true,
   done: "Change undone.",
 });
 
-const resolve = () => openChange({
+const resolve = (conflicts) => openChange({
   title: "Keep the values in force",
   help: "Ends the warning about concurrent edits. To use a value that lost, enter it again.",
-  request: () => ({ method: "POST", path: "config/resolve" }),
+  request: () => ({ method: "POST", path: "config/resolve", body: { keys: conflicts.map(({ key }) => key) } }),
   action: "Keep them",
   isImmediate: true,
   done: "Conflicts resolved.",
 });
 
 function Entry({ entry, isLatest, version }) {
+  const keys = entry.changes.map((change) => change.key);
+  const withoutKeys = entry.command === "config-resolve" ? "Conflicts resolved" : totals(entry);
   const [isOpen, setOpen] = useState(false);
   const { data } = useData(isOpen && entry.changes_left_out ? `config/log?version=${entry.version}` : null, { everyMs: 600000 });
   return html`
     <li class="head">
       <details onToggle=${({ target }) => setOpen(target.open)}>
         <summary>
-          ${totals(entry)}: ${plain(shortList(entry.changes.map((change) => change.key)))}
+          ${keys.length ? `${totals(entry)}: ${plain(shortList(keys))}` : withoutKeys}
           <span class="quiet small">${dateAndTime(entry.at)} · ${author(entry)}${isLatest && " · current"}</span>
         </summary>
         ${isOpen && html`<${Difference} ...${data?.log[0] ?? entry} />`}
       </details>
       <div class="tools">
-        ${isLatest ? html`<${Action} run=${() => undo(version)}>Undo<//>` : html`
+        ${isLatest ? html`<${Action} run=${() => undo(version)}>Undo<//>` : keys.length > 0 && html`
           <${Action} run=${() => restore(entry, version)} aria-label=${`Restore version ${entry.version}`}>Restore<//>`}
       </div>
     </li>`;
@@ -88,11 +91,13 @@ function Entry({ entry, isLatest, version }) {
 
 // Entries that are not in force on this server, and edits that lost to concurrent ones.
 function Exceptions() {
-  const { data: { inactive = [], conflicts = [] } = {} } = useData("config/status", { everyMs: 60000 });
+  const loaded = useData("config/status", { everyMs: 60000 });
+  const { inactive = [], conflicts = [] } = loaded.data ?? {};
   const edit = ({ node, value }) => `${plain(value ?? "removed")} (on ${plain(node)})`;
+  if (!loaded.data) return html`<${Panel} title="Conflicts and overrides"><${Loading} ...${loaded} /><//>`;
   return html`
     ${conflicts.length > 0 && html`
-      <${Panel} title="Concurrent edits" tools=${html`<${Action} run=${resolve}>Keep the values in force<//>`}>
+      <${Panel} id="conflicts" title="Concurrent edits" tools=${html`<${Action} run=${() => resolve(conflicts)}>Keep the values in force<//>`}>
         <ul class="entries">
           ${conflicts.map(({ key, winner, loser }) => html`
             <li><strong>${plain(key)}</strong><p>In force: ${edit(winner)}</p><p class="quiet">Lost: ${edit(loser)}</p></li>`)}
@@ -108,16 +113,17 @@ export function Changes() {
   const config = status.use().data?.config;
   const loaded = useData("config/log", { everyMs: 60000 });
   const { log = [], version } = loaded.data ?? {};
+  const latest = log.find((entry) => entry.changes.length);
   return html`
     <${Head} title="Changes" tabs=${TABS}>
       <${Button} class="primary" run=${backUp}>Download backup<//>
       <${Action} run=${upload}>Upload<//>
     <//>
-    ${config && config.conflicts + config.overridden > 0 && html`<${Exceptions} />`}
+    ${config && config.conflicts + config.overridden > 0 && html`<${Exceptions} key=${config.conflicts} />`}
     <${Panel}>
       <${Loading} ...${loaded} />
       <ol id="changes" class="entries">
-        ${log.map((entry, at) => html`<${Entry} key=${`${entry.version} ${entry.node}`} entry=${entry} isLatest=${!at} version=${version} />`)}
+        ${log.map((entry) => html`<${Entry} key=${`${entry.version} ${entry.node}`} entry=${entry} isLatest=${entry === latest} version=${version} />`)}
       </ol>
       ${loaded.data && !log.length && html`<${Empty}>The shared configuration has no recorded changes.<//>`}
     <//>`;

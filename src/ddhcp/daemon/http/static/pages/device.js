@@ -5,7 +5,7 @@ import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, Loading, Panel, Pill, Prose } from "../parts.js";
+import { Action, Empty, Facts, Head, Loading, Panel, Pill } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
@@ -25,7 +25,7 @@ export function lastSeen({ heard_ago_s: ago, leases, node }) {
   if (ago !== null) return [`${duration(ago)} ago`];
   if (!leases.length) return ["no lease", "No server has a lease for this device."];
   if (!node) return ["no report", "The server that holds the lease has not reported it."];
-  return ["not renewed yet", "Its server has restarted or taken over since the last renewal. Times of renewals are not stored."];
+  return ["not renewed yet", "Unknown. Its server has restarted or taken over since the last renewal. Times of renewals are not stored."];
 }
 
 // Opens a new reservation of the addresses that a device has now.
@@ -91,12 +91,10 @@ function Lease(lease) {
   const end = left < 0 ? `ended ${duration(-left)} ago` : state === "leased" && `time left: ${duration(left)}`;
   const place = node && `at ${plain(node)}${there === null ? "" : ` for ${duration(there)}`}`;
   return html`
-    <li key=${address} class="head">
-      <div>
-        <p><span class="mono">${address}</span> <${Pill} level=${LEVELS[state]}>${state}<//></p>
-        <p class="quiet small">${[end, place].filter(Boolean).join(" · ")}</p>
-      </div>
-      ${state === "leased" && html`<${Action} run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
+    <li key=${address} class="lease">
+      <p><span class="mono">${address}</span> <${Pill} level=${LEVELS[state]}>${state}<//></p>
+      <p class="quiet small">${[end, place].filter(Boolean).join(" · ")}</p>
+      ${state === "leased" && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
     </li>`;
 }
 
@@ -104,7 +102,7 @@ function Reservations({ device, version, entries }) {
   const edit = (entry) => editEntry({ form: "reservation", title: "Edit the reservation", version, entry });
   const add = html`<${Action} run=${() => reserve(entries.length ? { ...device, leases: [] } : device)}>${entries.length ? "Add another" : "Reserve"}<//>`;
   return html`
-    <${Panel} id="reservations" title="Reservation and boot file" tools=${device && (device.mac || device.duid) && add}>
+    <${Panel} id="reservations" title="Reservation" tools=${device && (device.mac || device.duid) && add}>
       ${entries.map((entry) => html`
         <div key=${entry.key} class="entry">
           <${EntryFacts} entry=${entry} />
@@ -180,7 +178,7 @@ export function Device({ subject, query }) {
       ${own.data && (device || own.data.entries.length > 0) && html`<${Reservations} device=${device} ...${own.data} />`}
       ${loaded.data && html`
         <${Panel} id="decisions" title="How it is served">
-          <ul class="reasons">${because.map((text) => html`<li><${Prose} text=${text} /></li>`)}</ul>
+          <ul class="reasons">${because.map((text) => html`<li>${plain(text)}</li>`)}</ul>
           <h3>Recent decisions of this server</h3>
           ${recent.length ? html`<ol class="entries small">${recent.map(Decision)}</ol>` : html`<${Empty}>None.<//>`}
         <//>`}

@@ -1,13 +1,13 @@
 // The list of devices, with search, filters, import and export.
 
-import { read, saveFile, TIMEOUT_MS, withQuery } from "../api.js";
+import { get, read, saveFile, TIMEOUT_MS, withQuery } from "../api.js";
 import { checkedFile, Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
 import { href, setQuery } from "../route.js";
-import { html, useEffect, useState } from "../view.js";
+import { html, useEffect, useLayoutEffect, useState } from "../view.js";
 import { deny, deviceName, lastSeen, reserve, State } from "./device.js";
 import { allSubnets, subnetLabel } from "./subnets.js";
 
@@ -66,7 +66,7 @@ function Row({ device }) {
         ${more > 0 && html`<p class="quiet">and ${count(more)} more</p>`}
       </td>
       <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.maker}</p></td>
-      <td class="widest clip server">${plain(device.node)}</td>
+      <td class="widest clip server" title=${device.node && plain(device.node)}>${plain(device.node)}</td>
       <td class="wide" title=${why}>${seen}</td>
       <td class="state"><${State} device=${device} /></td>
       <td class="wide end">
@@ -95,11 +95,16 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
   const [text, setText] = useState(search);
   const { data } = useData(total === undefined ? null : "subnets", { everyMs: 60000 }); // the devices come first
   const options = new Map([["", "All subnets"], [subnet, subnet || "All subnets"], ...allSubnets(data).map((each) => [each.network, subnetLabel(each)])]);
-  useEffect(() => setText(search), [search]);
+  useLayoutEffect(() => setText(search), [search]);
   useEffect(() => {
     const timer = setTimeout(() => text !== search && setQuery({ search: text }), DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [text]);
+  async function openOnlyMatch(typed) {
+    setQuery({ search: typed });
+    const { devices } = await get(withQuery("devices", { search: typed.trim(), show, subnet, limit: 2 }));
+    if (devices.length === 1) location.assign(href("devices", devices[0].id));
+  }
   const select = (name, label, value, choices) => html`
     <select aria-label=${label} value=${value} onChange=${({ target }) => setQuery({ [name]: target.value })}>
       ${choices.map(([each, title]) => html`<option key=${each} value=${each}>${title}</option>`)}
@@ -107,7 +112,7 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
   return html`
     <div class="filters" role="search">
       <input type="search" aria-label="Search devices" placeholder="Name, address, MAC or vendor" maxlength="400" spellcheck=${false}
-        value=${text} onInput=${({ target }) => setText(target.value)} />
+        value=${text} onInput=${({ target }) => setText(target.value)} onKeyDown=${({ key, target }) => key === "Enter" && openOnlyMatch(target.value).catch(console.warn)} />
       ${select("show", "Kind of devices", show, Object.entries(SHOWN))}
       ${select("subnet", "Subnet", subnet, [...options])}
       <span id="total" class="quiet" role="status">${total === undefined ? "…" : count(total)}</span>

@@ -10,11 +10,13 @@ import { TABS } from "./servers.js";
 function Line({ id, time, level, event, fields }) {
   const at = new Date(time * 1000);
   const date = at.toDateString() === new Date().toDateString() ? "" : `${at.toLocaleDateString("en-CA")} `;
-  const details = Object.entries(fields).map(([name, value]) => `${name} ${shortList([value ?? "–"].flat())}`);
+  const details = Object.entries(fields).map(([name, value]) => html`
+    <span><span class="quiet">${plain(name)}</span> ${plain(shortList([value ?? "–"].flat()))}</span>`);
   return html`
     <li key=${id} data-level=${level}>
       <time class="quiet" datetime=${at.toISOString()}>${date}${at.toLocaleTimeString("en-GB")}</time>
-      <p><strong>${plain(event)}</strong> <span class="quiet">${plain(details.join(" · "))}</span></p>
+      <strong>${plain(event)}</strong>
+      <p>${details}</p>
     </li>`;
 }
 

@@ -2,9 +2,9 @@
 
 import { send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
-import { count, plain, plural, round, shortList } from "../format.js";
+import { count, dateAndTime, plain, plural, round, shortList } from "../format.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
-import { Problem } from "../remedies.js";
+import { commandsIn, Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
 import { html, shared } from "../view.js";
@@ -12,7 +12,7 @@ import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
 const MAX_SUBNETS = 8;
 
-const check = shared({}); // {isRunning} or {answer}
+const check = shared({}); // {isRunning} or {answer, at}
 
 // Returns [level, headline, detail]. Only evidence for every subnet makes it "Redundant".
 function verdict({ data, error }) {
@@ -40,7 +40,7 @@ async function runCheck() {
   if (check.get().isRunning) return;
   check.set({ isRunning: true });
   try {
-    check.set({ answer: await send({ method: "POST", path: "check" }) });
+    check.set({ answer: await send({ method: "POST", path: "check" }), at: Date.now() / 1000 });
     refresh(true);
   } catch (error) {
     check.set({});
@@ -48,13 +48,21 @@ async function runCheck() {
   }
 }
 
-function CheckResult({ answer: { servers, subnets, findings }, known, networks }) {
+function CheckResult({ answer: { servers, subnets, findings }, at }) {
   const names = servers.map(({ name, state }) => plain(name) + (state === "checked" ? "" : ` (${state})`));
-  const others = findings.filter(({ text }) => !known.some((problem) => problem.text === text));
   const result = findings.length ? plural(findings.length, "finding") : "nothing found";
-  return html`
-    <p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)}: ${result}.</p>
-    <ul class="problems">${others.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>`;
+  return html`<p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)} at ${dateAndTime(at)}: ${result}.</p>`;
+}
+
+// The worst problems come first, and among equals those that a button mends.
+function Problems({ id, title, problems, networks }) {
+  const rank = ({ level, text }) => 2 * (level !== "failing") + !commandsIn(text).length;
+  return problems.length > 0 && html`
+    <${Panel} title=${title}>
+      <ul id=${id} class="problems">
+        ${problems.toSorted((a, b) => rank(a) - rank(b)).map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}
+      </ul>
+    <//>`;
 }
 
 function Charts() {
@@ -84,12 +92,13 @@ function Charts() {
 
 export function Overview() {
   const current = status.use();
-  const { isRunning, answer } = check.use();
+  const { isRunning, answer, at } = check.use();
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
   const [level, headline, detail] = verdict(current);
   const problems = current.data?.problems ?? [];
+  const findings = (answer?.findings ?? []).filter(({ text }) => !problems.some((problem) => problem.text === text));
   return html`
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
@@ -97,12 +106,10 @@ export function Overview() {
     <section class="panel verdict" data-level=${level} aria-label="Redundancy">
       <p id="verdict" role="status">${headline}</p>
       <p id="verdict-detail" class="quiet">${detail}</p>
-      <div role="status">${answer && html`<${CheckResult} answer=${answer} known=${problems} networks=${networks} />`}</div>
+      <div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
     </section>
-    ${problems.length > 0 && html`
-      <${Panel} title="Needs attention">
-        <ul id="problems" class="problems">${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>
-      <//>`}
+    <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
+    <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>

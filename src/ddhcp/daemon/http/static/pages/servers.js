@@ -3,7 +3,8 @@
 import { status, useData } from "../data.js";
 import { count, duration, nodeName, plain, plural } from "../format.js";
 import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
-import { Command, Commands } from "../remedies.js";
+import { Command, Commands, commandsIn } from "../remedies.js";
+import { useMayChange } from "../session.js";
 import { html } from "../view.js";
 
 export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "Events"]];
@@ -31,12 +32,14 @@ function Peer({ peer, failover }) {
     peer.loss > 0 && `${Math.round(peer.loss * 100)}% loss`,
     failover && (failover.partner ? "failover partner" : "keeps replicas"),
   ];
+  const mayChange = useMayChange();
   const advice = command ? `\`${command}\`` : "";
   return html`
     <li class="head">
       <div>
         <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${phase ?? state}<//></p>
-        ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`} <${Prose} text=${advice} /></p>`}
+        ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`}</p>`}
+        ${command && !(mayChange && commandsIn(advice).length) && html`<p>Command: <code>${plain(command)}</code></p>`}
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
       </div>
       <div class="tools">

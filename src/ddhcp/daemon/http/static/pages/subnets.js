@@ -10,6 +10,7 @@ import { html, useState } from "../view.js";
 
 export const TABS = [["subnets", "Subnets"], ["classes", "Classes"], ["settings", "Global settings"]];
 const PAGE = 100;
+const FOLLOWED = "subnet ::/64";
 // By state, most urgent first: [level, text].
 const REDUNDANCY = {
   none: ["failing", "No server"], single: ["warning", "One server"], unproven: [null, "Unproven"],
@@ -27,8 +28,11 @@ const SERVER_STATES = {
 };
 
 export const allSubnets = (answer) => [...(answer?.subnets ?? []), ...(answer?.subnets6 ?? [])];
+const subjectOf = (key) => key.replace("subnet ", "");
 const nameOf = ({ name, network }) => (name && name !== network ? plain(name) : "");
 export const subnetLabel = (subnet) => `${subnet.network} ${nameOf(subnet)}`.trim();
+
+const folded = (text) => text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
 
 export function byUrgency(subnets) {
   const rank = ({ redundancy }) => Math.min(2, Object.keys(REDUNDANCY).indexOf(redundancy.state));
@@ -57,11 +61,25 @@ export const SubnetTable = ({ subnets }) => (subnets.length ? html`
     </tbody>
   </table>` : html`<${Empty}>No subnets.<//>`);
 
+// Entries that the table lacks: a subnet ::/64 is there only under its present prefixes, and a rejected one not at all.
+function OtherEntries({ networks }) {
+  const { data } = useData(entriesPath("subnet"), { everyMs: 60000 });
+  const others = (data?.entries ?? []).filter(({ key }) => !networks.has(subjectOf(key)));
+  const note = ({ key, why_not: why }) => why ?? (key.startsWith(FOLLOWED) ? "Follows the prefixes of its interface." : "");
+  return others.length > 0 && html`
+    <${Panel} id="other-subnets" title="Also configured">
+      <ul class="entries">
+        ${others.map((entry) => html`
+          <li><a class="mono" href=${href("subnets", subjectOf(entry.key))}>${plain(subjectOf(entry.key))}</a><p class="quiet small">${plain(note(entry))}</p></li>`)}
+      </ul>
+    <//>`;
+}
+
 export function Subnets({ query: { search = "" } }) {
   const loaded = useData("subnets");
   const [limit, setLimit] = useState(PAGE);
   const all = byUrgency(allSubnets(loaded.data));
-  const found = all.filter((subnet) => subnetLabel(subnet).toLowerCase().includes(search.trim().toLowerCase()));
+  const found = all.filter((subnet) => folded(subnetLabel(subnet)).includes(folded(search.trim())));
   return html`
     <${Head} title="Subnets" tabs=${TABS}>
       <${Action} class="primary" run=${() => editEntry({ form: "subnet", title: "Add a subnet" })}>Add subnet<//>
@@ -74,7 +92,8 @@ export function Subnets({ query: { search = "" } }) {
       </div>
       ${loaded.data ? html`<${SubnetTable} subnets=${found.slice(0, limit)} />` : html`<${Loading} ...${loaded} />`}
       ${found.length > limit && html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`}
-    <//>`;
+    <//>
+    ${loaded.data && html`<${OtherEntries} networks=${new Set(all.map(({ network }) => network))} />`}`;
 }
 
 function ServerEvidence({ name, state, evidence, age_s: age, relay }) {
@@ -108,8 +127,9 @@ export function Subnet({ subject: network }) {
   const { data: { version, entries: [entry] = [] } = {}, ...settings } = useData(entriesPath("subnet", network));
   const subnet = allSubnets(loaded.data).find((each) => each.network === network);
   const isShared = Boolean(entry?.values.network);
+  const follows = entry?.key.startsWith(FOLLOWED);
   const edit = () => editEntry({
-    form: "subnet", title: `Edit subnet ${network}`, version, entry, preset: { network },
+    form: "subnet", title: `Edit ${plain(entry?.key ?? `subnet ${network}`)}`, version, entry, preset: entry ? {} : { network },
     onDone: ({ changes }) => changes.some(({ key, after }) => key === entry?.key && !after) && location.assign(href("subnets")),
   });
   return html`
@@ -118,10 +138,11 @@ export function Subnet({ subject: network }) {
       ${isShared && html`<${Action} run=${() => removeEntry(entry.key, version, () => location.assign(href("subnets")))}>Delete subnet<//>`}
     <//>
     <div class="columns">
-      ${subnet ? html`<${InForce} subnet=${subnet} />` : html`
+      ${subnet ? html`<${InForce} subnet=${subnet} />` : !follows && html`
         <${Panel}>${loaded.data ? html`<${Empty}>This server does not have this subnet.<//>` : html`<${Loading} ...${loaded} />`}<//>`}
       <${Panel} title="Own settings">
         <${Loading} data=${version !== undefined} error=${settings.error} />
+        ${follows && html`<p>The entry <span class="mono">${plain(subjectOf(entry.key))}</span> follows the prefixes of its interface.</p>`}
         ${entry && html`<${EntryFacts} entry=${entry} without=${["network"]} />`}
         <p class="quiet small">Everything else comes from the <a href=${href("settings")}>global settings</a>.</p>
       <//>
