@@ -217,11 +217,14 @@ def test_long_lists_are_paged_filtered_and_sorted(site: Site, page: Page) -> Non
     expect(rows).to_contain_text([ended])
     go(page, "devices?search=w119")
     expect(rows).to_have_count(11)
-    press(page, "Name")
-    press(page, "Name")
+    for order in ("ascending", "descending"):
+        press(page, "Name")
+        expect(page.locator("#devices th").first).to_have_attribute("aria-sort", order)
     expect(rows.first).to_contain_text("w1199")
     go(page, f"blocks?subnet={networks[4]}")
     expect(page.locator("#map-window")).to_contain_text("192.168.3.0 – 192.168.3.255")
+    page.locator("#map").click(position={"x": 5, "y": 5})
+    expect(page.locator("#map-cell")).to_contain_text("192.168.3.0 – 192.168.3.7")
 
 
 def test_only_evidence_for_every_subnet_is_called_redundant(site: Site, page: Page) -> None:
@@ -247,5 +250,5 @@ def test_only_evidence_for_every_subnet_is_called_redundant(site: Site, page: Pa
     status["redundancy"]["peers"] = [partner | {"ends_s": 3600, "at_end": "It ends", "command": "ddhcpctl mend it"}]
     go(page, "servers")
     expect(page.locator("#servers")).to_contain_text(
-        re.compile("a-new-state.*It is off. It ends in 1h. ddhcpctl mend it")
+        re.compile("a-new-state.*It is off. It ends in 1h.*ddhcpctl mend it")
     )

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import json
 import random
 import re
 import socket
+import time
 from dataclasses import dataclass
 from ipaddress import IPv4Address
+from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
@@ -26,11 +29,18 @@ from support.machine import run
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 FIRST, SECOND, LAN = "192.168.1.2", "192.168.1.3", "192.168.1.0/24"
+SECOND_PAIR = "192.168.2.2", "192.168.2.3"
+PARTITION = """table inet partition {
+    chain received { type filter hook input priority 0; meta l4proto udp drop; }
+    chain sent { type filter hook output priority 0; meta l4proto udp drop; }
+}
+"""
 RELAY = "172.16.8.1"
 URL = f"http://{FIRST}:8067/"
 NAMED_TOKEN, READ_TOKEN = "a-token-that-nobody-guesses", "a-token-only-for-reading"
 MARKUP = "<img src=x onerror=document.title=1>"
 MAX_KEY_PRESSES = 15
+POLL_S = 0.2
 _NUMBERS = itertools.count(1)
 
 
@@ -55,6 +65,23 @@ class Client(DhcpClient):
         return self.reply.file.rstrip(b"\0").decode()
 
 
+def get(server, token, path):
+    request = Request(f"http://{server}:8067/api/v1/{path}", headers={"Authorization": f"Bearer {token}"})
+    with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
+        return json.load(response)
+
+
+def wait_for_contact(servers, token, *, is_up=True):
+    """Wait until each of two servers has, or has lost, contact with the other."""
+
+    def has_happened(server):
+        status = get(server, token, "status")
+        states = [peer["state"] == "up" for peer in status["redundancy"]["peers"]]
+        return states == [is_up] and not status["learning"]
+
+    wait_until(lambda: all(map(has_happened, servers)), TIMEOUT_S, "the partners' states", POLL_S)
+
+
 @dataclass
 class Pair:
     switch: Switch
@@ -63,18 +90,34 @@ class Pair:
     token: str
     join_token: str
 
+    def settle(self):
+        """Wait until both servers have the same configuration; a change waits only some seconds for that."""
+
+        def versions():
+            return {get(server, self.token, "config/entries")["version"] for server in (FIRST, SECOND)}
+
+        wait_until(lambda: len(versions()) == 1, TIMEOUT_S, "one version on both servers", POLL_S)
+
+    def wait_for(self, path, text):
+        """Wait until the dashboard's server has ``text`` in an answer. A page may ask only once."""
+        wait_until(lambda: text in str(get(FIRST, self.token, path)), TIMEOUT_S, f"{text} in {path}", POLL_S)
+
     def lease(self, hostname="", options=None):
-        client = Client(hostname, options)
-        assert self.switch.lease([client])
-        return client
+        return self.reboot(Client(hostname, options))
 
     def reboot(self, client):
+        self.settle()
         client.drop()
         assert self.switch.lease([client])
         return client
 
+    def reboot_into(self, client, address):
+        """Reboot a client until it has its reserved address, whose block the servers may have to claim first."""
+        wait_until(lambda: dotted(self.reboot(client).address) == address, TIMEOUT_S, address, 1)
+
     def shared(self):
         """Return the shared configuration as the other server has it."""
+        self.settle()
         return self.cellar.run("ddhcpctl config show").stdout
 
 
@@ -91,7 +134,9 @@ def pair(isolated, tmp_path_factory):
             """echo 'http.read-token-file = "/etc/ddhcp/read.token"' >>lan.toml; ddhcpctl drain;"""
             "while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done; ddhcp init"
         )
-        yield Pair(switch, attic, cellar, printed["dashboard"].partition("#token=")[2], printed["join_token"])
+        token = printed["dashboard"].partition("#token=")[2]
+        wait_for_contact((FIRST, SECOND), token)
+        yield Pair(switch, attic, cellar, token, printed["join_token"])
 
 
 @pytest.fixture(scope="module")
@@ -106,6 +151,7 @@ def page(browser, pair):
         expect(page.locator("#user")).to_have_text("bob")
         yield page
     pair.attic.run("ddhcpctl config apply --prune /run/first.toml")
+    pair.settle()
 
 
 def addresses(client, code):
@@ -123,6 +169,7 @@ def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
         press(page, "Check now")
         expect(page.locator("#verdict")).to_have_text("Not redundant")
         page.locator("#problems").get_by_role("link", name=f"Open {LAN}").first.click()
+        expect(page.locator("h1")).to_have_text(LAN)
         expect(page.locator("li", has_text="cellar")).to_contain_text("unreached")
     finally:
         pair.cellar.run("nft delete table netdev t")
@@ -133,9 +180,11 @@ def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
 
 def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
     client = pair.lease("tv")
+    pair.wait_for(f"devices/{client.id}", "'leased'")
     page.get_by_role("link", name="Devices").click()
     page.get_by_role("link", name="tv", exact=True).click()
-    expect(change(page, "Label", {"label": "Télé du salon"})).to_contain_text("Confirmed by attic, cellar")
+    expect(review(page, "Label", {"label": "Télé du salon"})).to_contain_text('= "Télé du salon"')
+    expect(confirm(page)).to_contain_text("Confirmed by attic, cellar")
     page.go_back()
     page.get_by_label("Search devices").fill("salon tele")
     expect(page.locator("#devices tbody tr")).to_have_count(1)
@@ -149,7 +198,8 @@ def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
         expect(page.locator("#change .error")).to_contain_text(why)
         press(page, "Cancel")
     change(page, "Edit reservation", {"address": " 192.168.1.20 ", "boot-file": "rescue.efi"})
-    assert (dotted(pair.reboot(client).address), client.boot_file) == ("192.168.1.20", "rescue.efi")
+    pair.reboot_into(client, "192.168.1.20")
+    assert client.boot_file == "rescue.efi"
     assert "Télé du salon" in pair.shared()
     change(page, "Delete reservation")
     assert client.id.lower() not in pair.shared().lower()
@@ -162,13 +212,21 @@ def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page
     change(page, "Edit settings", {"store.history": "30d"})
     client = pair.lease("camera")
     address = dotted(client.address)
+    pair.wait_for(f"past/{address}", client.id)
+    pair.wait_for(f"devices/{client.id}", "'leased'")
     go(page, f"devices/{address}")
     expect(page.locator("#history li").first).to_contain_text(client.id)
     page.get_by_label("Only leases at this time").fill("2001-01-01T00:00")
     expect(page.locator("#history")).to_contain_text("No lease found. Leases are kept for 30d")
     go(page, "devices/camera")
     expect(page.locator("#device")).to_contain_text("Raspberry")
-    expect(change(page, "Deny")).to_contain_text("Device denied")
+    expect(review(page, "Deny").locator("#affected")).to_contain_text(f"{address} camera")
+    pair.cellar.run("ddhcpctl config set ntp-servers=192.168.1.5")
+    pair.settle()
+    press(page, "Deny")
+    expect(page.locator("#review")).to_contain_text("Somebody else")
+    expect(confirm(page)).to_contain_text("Device denied")
+    pair.settle()
     press(page, f"Release {address}")
     press(page, "Release")
     expect(page.locator("#notice")).to_contain_text(f"{address} released")
@@ -191,8 +249,9 @@ def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
     expect(review(page, "Import reservations", {"file": file})).to_contain_text("Columns left out: Büro")
     confirm(page)
     expect(device_row(page, "printer")).to_contain_text("reserved")
-    assert dotted(pair.reboot(client).address) == "192.168.1.9"
+    pair.reboot_into(client, "192.168.1.9")
     expect(device_row(page, "printer")).to_contain_text("leased")
+    pair.wait_for("clients?search=192.168.1.9&state=leased", client.id)
     for what, row in (("reservations", f"{client.id},192.168.1.9,printer"), ("leases", f"192.168.1.9,{client.id}")):
         with page.expect_download() as download:
             press(page, f"Export {what}")
@@ -201,6 +260,7 @@ def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
 
 def test_a_subnet_gets_a_range_and_any_option(pair, page):
     earlier = pair.lease()
+    pair.wait_for(f"devices/{earlier.id}", "'leased'")
     page.get_by_role("link", name=LAN).click()
     review(page, "Edit subnet", {"options": {"ntp-server": "soon"}})
     expect(page.get_by_label("Value of ntp-server in options")).to_have_attribute("aria-invalid", "true")
@@ -238,7 +298,7 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     review(page, "Add subnet", {"network": LAN})
     expect(page.locator("#change .error")).to_contain_text("exists already")
     press(page, "Cancel")
-    change(page, "Add subnet", {"network": "172.16.8.0/24", "name": "office", "relays": RELAY, "routers": RELAY})
+    change(page, "Add subnet", {"network": "172.16.8.0/24", "name": "Büro", "relays": RELAY, "routers": RELAY})
     assert wait_until(relayed_offer, TIMEOUT_S, "an offer").startswith("172.16.8.")
     go(page, "devices")
     change(page, "Add reservation", {"address": "172.16.8.220", "circuit-id": "text:Gi1/0/7"})
@@ -246,11 +306,31 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     wait_until(lambda: relayed_offer(port) == "172.16.8.220", TIMEOUT_S, "the port's address")
     go(page, "devices/172.16.8.220")
     change(page, "Delete reservation")
-    go(page, "subnets?search=office")
+    pair.attic.run(f"ddhcpctl reserve {Client().id} 172.16.8.221")
+    go(page, "subnets?search=buro")
     page.get_by_role("link", name="172.16.8.0/24").click()
-    change(page, "Delete subnet")
+    expect(review(page, "Delete subnet")).to_contain_text("172.16.8.221")
+    confirm(page)
     expect(page.locator("#subnets tbody tr")).to_have_count(1)
+    assert "172.16.8" not in pair.shared()
     assert relayed_offer() is None
+
+
+def test_a_subnet_that_follows_its_interface_is_added_edited_and_deleted(pair, page):
+    prefix = "2001:db8:7::/64"
+    go(page, "subnets")
+    change(page, "Add subnet", {"network": "::/64", "name": "home", "interface": "eth0"})
+    expect(page.locator("#other-subnets").get_by_role("link")).to_have_text("::/64 home")
+    pair.attic.run("ip address add 2001:db8:7::2/64 dev eth0")
+    try:
+        page.get_by_role("link", name=prefix).click()
+        change(page, "Edit subnet", {"lease-time": "2h"})
+        assert prefix not in pair.shared()
+        pair.wait_for("subnets", "'lease_time_s': 7200")
+        change(page, "Delete subnet")
+        assert "::/64" not in pair.shared()
+    finally:
+        pair.attic.run("ip address delete 2001:db8:7::2/64 dev eth0")
 
 
 def test_network_boot_follows_the_order_of_the_classes(pair, page):
@@ -282,12 +362,17 @@ def test_a_form_keeps_the_change_of_somebody_else(pair, page):
         headers={"Authorization": f"Bearer {pair.token}"},
     )
     assert answer.ok
+    pair.settle()
     press(page, "Apply")
     expect(page.locator("#review")).to_contain_text("Somebody else")
     assert "house" not in pair.shared()
     confirm(page)
     assert "house" in pair.shared()
     assert addresses(pair.lease(), c.OPT_DNS) == ["9.9.9.9"]
+    press(page, "Edit subnet")
+    expect(page.locator("#change")).to_be_visible()
+    page.go_back()
+    expect(page.locator("#change")).to_have_count(0)
 
 
 def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page):
@@ -305,6 +390,7 @@ def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page)
     expect(editor).to_have_value(re.compile("a.efi"))
     editor.fill(text.replace("a.efi", "b.efi"))
     pair.cellar.run("ddhcpctl config set ntp-servers=192.168.1.5")
+    pair.settle()
     press(page, "Review")
     expect(page.locator("#change .error")).to_contain_text("has changed")
     press(page, "Cancel")
@@ -316,20 +402,24 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
     with visit(browser, f"{URL}#token={pair.token}") as unnamed:
         go(unnamed, "settings")
         change(unnamed, "Edit settings", {"options": {"dns-servers": "9.9.9.9"}, "person": "Zoë"})
+        go(unnamed, "devices/02:00:5e:10:00:08")
+        change(unnamed, "Label", {"label": "Küche"})
     go(page, "changes")
     log = page.locator("#changes > li")
-    expect(log.first).to_contain_text("Zoë")
+    expect(log.first).to_contain_text(re.compile("label 02:00:5e:10:00:08.*Zoë"))
     with page.expect_download() as download:
         press(page, "Download backup")
     download.value.save_as(backup := tmp_path / "backup.toml")
-    (fragment := tmp_path / "fragment.toml").write_text('options.ntp-servers = "192.168.1.5"')
+    fragment = tmp_path / "fragment.toml"
+    fragment.write_text('options.ntp-servers = "192.168.1.5"\nlabels."02:00:5e:10:00:08" = "Bad"')
     change(page, "Upload", {"file": fragment, "mode": "merge"})
     expect(log.first).to_contain_text("token bob on attic")
     client = pair.lease()
     assert (addresses(client, c.OPT_DNS), addresses(client, c.OPT_NTP_SERVERS)) == (["9.9.9.9"], ["192.168.1.5"])
     change(page, "Upload", {"file": backup})
     assert c.OPT_NTP_SERVERS not in pair.reboot(client).reply.options
-    expect(log.first).to_contain_text("1 removed")
+    assert "Küche" in pair.shared()
+    expect(log.first).to_contain_text("1 changed, 1 removed")
     change(page, "Undo")
     assert c.OPT_NTP_SERVERS in pair.reboot(client).reply.options
     expect(log.nth(3)).to_contain_text("Zoë")
@@ -338,32 +428,60 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
     assert pair.shared().endswith(backup.read_text())
 
 
-def test_a_dead_partner_misses_a_change_and_is_declared_down_and_retired(browser, tmp_path):
+@pytest.fixture
+def second_pair(browser, tmp_path):
+    """Another pair, which a test may break: its switch, its servers, their token, and the first one's dashboard."""
     with contextlib.ExitStack() as resources:
         switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.2.1")))
-        roof, garage = switch.host("roof", "192.168.2.2"), switch.host("garage", "192.168.2.3")
+        roof, garage = map(switch.host, ("roof", "garage"), SECOND_PAIR)
         printed = roof.json("ddhcp init")
         garage.run(printed["join_command"])
-        page = resources.enter_context(visit(browser, printed["dashboard"]))
-        go(page, "servers")
-        partner = page.locator("#servers li", has_text="garage")
-        expect(partner).to_contain_text("failover partner")
-        garage.close()
-        go(page, "settings")
-        notice = change(page, "Edit settings", {"dhcp.lease-time": "2h", "person": "Ann"})
-        expect(notice).to_contain_text("Not confirmed by garage")
-        go(page, "")
-        expect(page.locator("#verdict")).to_have_text("Not redundant")
-        page.locator("#problems").get_by_role("button", name="Declare garage down").first.click()
-        press(page, "Declare down")
-        expect(notice).to_contain_text("garage is declared down")
-        assert switch.lease([Client()])
-        go(page, "servers")
-        press(page, "Retire garage")
-        press(page, "Retire")
-        expect(notice).to_contain_text("garage is retired")
-        expect(partner).to_have_count(0)
-        assert roof.json("ddhcpctl status")["redundancy"]["peers"] == []
+        token = printed["dashboard"].partition("#token=")[2]
+        wait_for_contact(SECOND_PAIR, token)
+        yield switch, roof, garage, token, resources.enter_context(visit(browser, printed["dashboard"]))
+
+
+def test_concurrent_edits_are_resolved_and_a_dead_partner_is_declared_down_and_retired(second_pair):
+    switch, roof, garage, token, page = second_pair
+    garage.run("nft -f /dev/stdin", given=PARTITION)
+    wait_for_contact(SECOND_PAIR, token, is_up=False)
+    go(page, "settings")
+    change(page, "Edit settings", {"options": {"dns-servers": "9.9.9.9"}, "person": "Ann"})
+    seen = get(SECOND_PAIR[0], token, "config/entries")["version"]
+    wait_until(lambda: time.time() > seen + 1, TIMEOUT_S, "a later second, whose edit wins")
+    garage.run("ddhcpctl config set dns-servers=1.1.1.1; nft delete table inet partition")
+    wait_for_contact(SECOND_PAIR, token)
+    go(page, "")
+    page.get_by_role("link", name="Open the changes").first.click()
+    conflicts = page.locator("#conflicts")
+    expect(conflicts).to_contain_text('In force: "1.1.1.1" (on garage)')
+    expect(conflicts).to_contain_text('Lost: "9.9.9.9" (on roof)')
+    press(page, "Keep the values in force")
+    press(page, "Keep them")
+    expect(conflicts).to_have_count(0)
+    expect(page.locator("#changes > li").first).to_contain_text(re.compile("Conflicts resolved.*Ann"))
+    assert switch.lease([client := Client()])
+    assert addresses(client, c.OPT_DNS) == ["1.1.1.1"]
+
+    go(page, "servers")
+    partner = page.locator("#servers li", has_text="garage")
+    expect(partner).to_contain_text("failover partner")
+    garage.close()
+    go(page, "settings")
+    notice = change(page, "Edit settings", {"dhcp.lease-time": "2h"})
+    expect(notice).to_contain_text("Not confirmed by garage")
+    go(page, "")
+    expect(page.locator("#verdict")).to_have_text("Not redundant")
+    page.locator("#problems").get_by_role("button", name="Declare garage down").first.click()
+    press(page, "Declare down")
+    expect(notice).to_contain_text("garage is declared down")
+    assert switch.lease([Client()])
+    go(page, "servers")
+    press(page, "Retire garage")
+    press(page, "Retire")
+    expect(notice).to_contain_text("garage is retired")
+    expect(partner).to_have_count(0)
+    assert roof.json("ddhcpctl status")["redundancy"]["peers"] == []
 
 
 @pytest.fixture
@@ -435,11 +553,14 @@ def test_a_read_token_sees_no_secret_and_no_control(pair, browser, pages):
         expect(page.get_by_role("dialog", name="Sign in")).to_be_visible()
 
 
-def test_each_main_action_is_a_few_keys_away(page):
+def test_each_main_action_is_a_few_keys_away(pair, page):
+    pair.wait_for("devices?search=doorbell", pair.lease("doorbell").id)
     for steps in (
         ["Check now"],
-        *(["Devices", action] for action in ("Add reservation", "Deny a device", "Search devices")),
+        *(["Devices", action] for action in ("Add reservation", "Deny a device")),
+        *(["Devices", "Search devices", action] for action in ("Deny", "Reserve")),
         ["Subnets", "Add subnet"],
+        ["Subnets", LAN, "Edit subnet"],
         ["Subnets", "Classes", "Add class"],
         ["Subnets", "Global settings", "Edit settings"],
         ["Changes", "Upload"],
@@ -449,12 +570,15 @@ def test_each_main_action_is_a_few_keys_away(page):
         page.get_by_role("link", name="Overview").focus()  # as after the first Tab
         presses = 1
         for name in steps:
-            expect(page.get_by_label(name).or_(page.get_by_text(name, exact=True)).first).to_be_visible()
+            expect(page.get_by_label(name, exact=True).or_(page.get_by_text(name, exact=True)).first).to_be_visible()
             while page.evaluate("(x => x.ariaLabel ?? x.innerText)(document.activeElement)") != name:
                 page.keyboard.press("Tab")
                 presses += 1
                 assert presses < MAX_KEY_PRESSES, steps
             if name != steps[-1]:
+                title = "doorbell" if name == "Search devices" else name
+                if title != name:
+                    page.keyboard.insert_text(title)
                 page.keyboard.press("Enter")
                 presses += 1
-                expect(page.locator("h1")).to_have_text(name)
+                expect(page.locator("h1")).to_have_text(title)

@@ -14,6 +14,12 @@ FLAGS = (
 )  # fmt: skip
 PATIENCE_MS = 40_000
 DESKTOP, PHONE = {"width": 1280, "height": 900}, {"width": 390, "height": 844}
+# The page's own listeners of "hashchange" run first, so the rendering that they queue precedes this timer.
+_NAVIGATE = """hash => new Promise((resolve) => {
+  if (new URL(hash, location).hash === location.hash) resolve();
+  addEventListener("hashchange", () => setTimeout(resolve), { once: true });
+  location.hash = hash;
+})"""
 
 
 @contextlib.contextmanager
@@ -42,14 +48,13 @@ def visit(browser, url, viewport=DESKTOP):
 
 
 def go(page, path):
-    """Open the page with this address, such as "devices?show=denied"."""
-    page.goto(f"{page.url.partition('#')[0]}#/{path}")
+    """Open the page with this address, such as "devices?show=denied", and wait until it has replaced the last one."""
+    page.evaluate(_NAVIGATE, f"#/{path}")
 
 
 def press(page, name):
     """Click a button in the open dialog, or else on the page."""
-    dialog = page.locator("dialog[open]")
-    (dialog if dialog.count() else page).get_by_role("button", name=name, exact=True).click()
+    page.locator("dialog[open], body:not(:has(dialog[open]))").get_by_role("button", name=name, exact=True).click()
 
 
 def fill(page, values):
