@@ -106,6 +106,37 @@ def test_the_warning_holds_steadily_while_clients_keep_coming(lan):
         assert all(warnings(lan, "subnet-not-redundant", at) for at in BOTH)
 
 
+def test_the_evidence_against_a_server_outlives_its_partner(lan):
+    discover(lan, [1], 3)
+    compare(lan)
+    lan.kill(1)
+    compare(lan)
+    assert states(lan, LAN) == ("none", {"attic": "unreached", "cellar": "absent"})
+    assert "do not reach attic: allow UDP port 67" in warnings(lan, "subnet-unserved")[0]
+    discover(lan, [0])
+    compare(lan)
+    assert states(lan, LAN) == ("single", {"attic": "proven", "cellar": "absent"})
+
+
+@pytest.mark.parametrize(
+    ("hear_router", "state", "said"),
+    [
+        ((True, False), "single", "do not reach cellar: allow"),
+        ((False, False), "none", "attic, cellar do not hear each other"),
+        ((True, True), "none", "attic, cellar do not hear each other"),
+    ],
+)
+def test_the_router_tells_which_of_two_separated_servers_is_off_the_link(lan, hear_router, state, said):
+    compare(lan)
+    for server, has_answered in zip(lan.servers, hear_router, strict=True):
+        routers = {("client0", "10.0.0.129"): has_answered}
+        server.api.cluster.evidence.examine = lambda x, y=routers: settled(Results({x.links[0]: []}, {}, lan.now, y))
+    lan.servers[0].ask("check")
+    compare(lan)
+    assert judged(lan, LAN)["state"] == state
+    assert said in judged(lan, LAN)["text"]
+
+
 def test_unicast_renewals_are_no_evidence_against_the_partner(lan):
     (client,) = lan.arrive(1)
     for _ in range(5):
@@ -392,6 +423,6 @@ def test_a_malformed_report_is_dropped(data):
 
 
 def test_a_report_may_gain_fields():
-    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, "new"]], [], "new"]
+    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, True, "new"]], [], "new"]
     found = reports.unpack(reports.Report, zlib.compress(json.dumps(later).encode()))
     assert found.subnets[0].paths == [reports.Path("", 2, 3)]

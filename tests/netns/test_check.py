@@ -129,12 +129,15 @@ def test_check_finds_what_would_break_failover(site):
 
     add_subnet(first, f'network = "{LAN}"\nrouters = ["{ROUTER}", "{SECOND}", "192.168.1.77"]')
     first.run(f"ddhcpctl config set dns-servers={FIRST}")
+    second.run("ip address add 192.168.1.4/24 dev eth0")
     second.run(f"ip address change {SECOND}/24 dev eth0; ip address change 2001:db8:1::3/64 dev eth0 preferred_lft 0")
     first.run("ip address delete 2001:db8:1::2/64 dev eth0")
     findings, _ = check(second)
     assert f"address of a router: 192.168.1.77 for {LAN}." in findings["router-silent"]
+    assert "cellar has the address 192.168.1.4 on eth0, and so has" in findings["address-conflict"]
     assert "are on attic" in findings["dns-not-redundant"]
     assert "does not answer" in findings["dns-failing"]
+    assert "config set" not in findings["dns-failing"]  # that would leave a subnet's own resolver as it is
     assert "2001:db8:1::3 on eth0 is deprecated" in findings["own-address"]
     assert "2001:db8:1::2 on eth0 is gone" in findings["own-address"]
     assert "is leased" not in findings["own-address"]

@@ -18,6 +18,7 @@ from .subnets import node_name
 
 CHECKED, NO_ANSWER, ABSENT = SERVER_STATES = ("checked", "no-answer", "absent")
 _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant")  # a peer's are from before the trial
+_WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]
 
@@ -79,7 +80,13 @@ class Check:
         judged = self._redundancy.judge(reports, now)
         offered = [each for trial in trials.values() for each in trial.offered]
         own = self._problems()
-        found = [*own, *self._problems_of_peers(trials, own), *_lacking(offered), *_failing_resolvers(trials)]
+        found = [
+            *self._conflicts(trials),
+            *own,
+            *self._problems_of_peers(trials, own),
+            *_lacking(offered),
+            *_failing_resolvers(trials),
+        ]
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(offered, reports, judged)
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
@@ -108,6 +115,15 @@ class Check:
                         each.name, FAILING if each.is_failing else WARNING, f"On {self._name(peer)}: {each.text}"
                     )
 
+    def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+        for peer, trial in trials.items():
+            for each in trial.conflicts[:MAX_NAMED]:
+                yield Problem(
+                    "address-conflict", WARNING,
+                    f"{self._name(peer)} has the address {each.address} on {each.interface}, and so has the host "
+                    f"{each.mac}. Give one of them another address.",
+                )  # fmt: skip
+
     def _resolvers_on_one_server(
         self, offered: list[Offered], reports: Reports, judged: Mapping[str, Judgement]
     ) -> Iterator[Problem]:
@@ -119,12 +135,8 @@ class Check:
                 yield Problem(
                     "dns-not-redundant", WARNING,
                     f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
-                    f"no name while it is down. Name a second one: {_set_dns(networks, 'ADDRESS,ADDRESS')}",
+                    f"no name while it is down. Name a second one {_WHERE_DNS}",
                 )  # fmt: skip
-
-
-def _set_dns(networks: list[str], value: str) -> str:
-    return f"ddhcpctl config set {'options6.' if ':' in networks[0] else ''}dns-servers={value}"
 
 
 def _lacking(offered: list[Offered]) -> Iterator[Problem]:
@@ -142,7 +154,7 @@ def _lacking(offered: list[Offered]) -> Iterator[Problem]:
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_dns)):
         yield Problem(
             "no-dns-server", WARNING,
-            f"Clients in {listed(networks)} get no DNS server. Name one: {_set_dns(networks, 'ADDRESS')}",
+            f"Clients in {listed(networks)} get no DNS server. Name one: ddhcpctl config set dns-servers=ADDRESS",
         )  # fmt: skip
 
 
@@ -169,7 +181,7 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
         yield Problem(
             "dns-failing", WARNING,
             f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "
-            f"name another: {_set_dns([address], 'ADDRESS')}",
+            f"name another {_WHERE_DNS}",
         )  # fmt: skip
 
 

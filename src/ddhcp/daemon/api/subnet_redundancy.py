@@ -83,6 +83,12 @@ class Judgement:
             names = listed([server.name for server in self.servers if server.state == UNPROVEN])
             test = "Between failover partners, the next client shows that, or `ddhcpctl check` on a common link."
             return f"It is not known whether clients' messages reach {names}. {test}"
+        separated = [x.name for x in self.servers if x.state == UNREACHED and x.evidence == BY_CHECK and x.is_on_link]
+        if self.state == NONE and len(separated) > 1:
+            return (
+                f"{listed(separated)} do not hear each other there: check the cable and VLAN of each, allow UDP port "
+                f"{547 if self.subnet.is_ipv6 else 67} from any address in their firewalls, and run `ddhcpctl check`."
+            )
         causes = [_cause(server, self.subnet) for server in self.servers if server.state not in (PROVEN, UNPROVEN)]
         if self.state == SINGLE and self.count(NOT_SERVING):
             causes = [*causes[: MAX_NAMED - 1], "If one server is enough, list the subnet in `single-server-subnets`."]
@@ -125,7 +131,7 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
     if server.state == SILENT:
         return (
             f"The replies of {name} do not arrive: let its firewall and switch port pass UDP from port {port} to "
-            f"{client_port}, and run `ddhcpctl check`."
+            f"{client_port}, make sure that no other host has its address, and run `ddhcpctl check`."
         )
     if server.relay or not server.is_on_link:
         messages = f"Messages from relay {server.relay}" if server.relay else "Clients' messages"
@@ -148,7 +154,7 @@ class _Seen:
             return at if at > now - EVIDENCE_LASTS_S else -math.inf
 
         self.identifiers = dated.report.identifiers
-        self.is_on_link, self.answers = report.is_on_link, report.answers
+        self.is_on_link, self.answers, self.hears_router = report.is_on_link, report.answers, report.hears_router
         self.since, self.until = dated.at - report.served_age / 1000, dated.at
         self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
         self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
@@ -171,10 +177,12 @@ def is_from(answer: Answer, identifiers: list[str]) -> bool:
     return answer.source in identifiers or answer.server in identifiers
 
 
-def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
-    """Judge a server by its own report and those of its partners."""
+def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) -> Server:
+    """Judge a server by its own report and those of its partners, of which some are ``gone`` by now."""
+    others = [*running, *gone]
     for other in others:
-        if own.has_missed("", other.tried_at):
+        is_off_link = own.hears_router and not other.hears_router and other.has_missed("", own.tried_at)
+        if own.has_missed("", other.tried_at) and not is_off_link:
             return Server(name, UNREACHED, BY_CHECK, other.tried_at, is_on_link=own.is_on_link)
         for relay, at, thrice_since in other.paths:
             if own.has_missed(relay, thrice_since):
@@ -182,7 +190,7 @@ def _compared(name: str, own: _Seen, others: list[_Seen]) -> Server:
     trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
     if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
         return Server(name, SILENT, BY_CHECK, trials[0].tried_at)
-    if own.unready_s is not None and any(other.unready_s is None for other in others):
+    if own.unready_s is not None and any(other.unready_s is None for other in running):
         return Server(name, UNREADY, is_settling=own.unready_s < SETTLE_S)
     relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
     if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
@@ -227,12 +235,14 @@ class SubnetRedundancy:
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
+        last = [x for peer, x in self._evidence.latest.items() if not partners.get(peer, True) and peer not in reports]
         found = {subnet.network: Judgement(subnet) for subnet in subnets}
         for subnet in subnets:
             if subnet.key is None:
                 continue
             network = subnet.network
             seen = {peer: _Seen(x, x.subnets[network], now) for peer, x in compared.items() if network in x.subnets}
+            gone = [_Seen(x, x.subnets[network], now) for x in last if network in x.subnets]
             servers = [NO_PEER] * subnet.is_served + serving[network]
             is_on_a_link = subnet.links or any(each.is_on_link for each in seen.values())
             if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
@@ -244,7 +254,7 @@ class SubnetRedundancy:
                 elif peer not in servers:
                     server = Server(name, NOT_SERVING)
                 elif peer in seen:
-                    server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer])
+                    server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
                 elif peer in partners:  # one of an older version still answers trial requests
                     server = _by_answers(name, [node.subnets.reach.client_address(peer)], seen.values())
                 else:

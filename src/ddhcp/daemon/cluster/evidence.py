@@ -23,6 +23,7 @@ from .reports import (
     Absentee,
     Answer,
     Complaint,
+    Conflict,
     Offered,
     Path,
     Report,
@@ -65,7 +66,8 @@ def _dated(report: Report, at: float) -> Dated:
 class Evidence:
     """Both sides of the exchange. ``reports``: those of the last round by node, this node's under ``NO_PEER``.
 
-    ``checked``: those of the last check, in which other servers than partners take part too.
+    ``checked``: those of the last check, in which other servers than partners take part too. ``latest``: each
+    peer's last report, which still tells what this node has missed when that peer is gone.
     The daemon sets ``addresses``, which returns this machine's IP addresses, and ``examine``, which sends a trial's
     packets. ``problems`` returns this node's health problems.
     """
@@ -78,12 +80,14 @@ class Evidence:
         self.problems: Callable[[], list[Complaint]] = list
         self.reports: dict[NodeIdentity, Dated] = {}
         self.checked: dict[NodeIdentity, Dated] = {}
+        self.latest: OrderedDict[NodeIdentity, Dated] = OrderedDict()
         self._report_requests: Requests[m.ReportReply] = Requests()
         self._trial_requests: Requests[m.ReportReply] = Requests(TRIAL_TIMEOUTS_S)
         self._due_at = 0.0
         self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
         self._unready_since: dict[str, float] = {}  # by network
         self._tried: dict[Link, tuple[float, list[Answer]]] = {}
+        self._with_router: set[str] = set()  # the interfaces on which one answered in the last trial
         self._trial: Deferred[Trial] | None = None  # while it runs
         self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
         self._sending: OrderedDict[tuple[NodeIdentity, bool], bytes] = OrderedDict()
@@ -112,6 +116,8 @@ class Evidence:
             reports = {NO_PEER: own} | {peer: _dated(*each) for peer, each in found.items()}
             if now >= self.reports.get(NO_PEER, own).at:  # rounds may overlap
                 self.reports = reports
+                for peer in found:
+                    remember(self.latest, peer, reports[peer], MAX_SERVERS)
             for identity, absentee in self.absentees().items():
                 self._node.inspect.introduce(identity, absentee.name)
             if any(x.unready_age < 1000 * SETTLE_S for each in reports.values() for x in each.report.subnets):
@@ -211,6 +217,7 @@ class Evidence:
             age(max((each.informed_at for each in subnet.links.values()), default=-math.inf), now),
             age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
             age(self._unready_since.get(subnet.network, -math.inf), now),
+            not self._with_router.isdisjoint(subnet.links),
         )  # fmt: skip
 
     def _run_trial(self, now: float) -> Deferred[Trial]:
@@ -233,11 +240,15 @@ class Evidence:
             }
             self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
             asked = [Resolver(*each) for each in results.resolvers.items()]
-            return Trial(offered, asked, self.problems(), [Router(*each) for each in results.routers.items()])
+            self._with_router = {name for (name, _), has_answered in results.routers.items() if has_answered}
+            found = [Router(address, has_answered) for (_, address), has_answered in results.routers.items()]
+            conflicts = [Conflict(*own, mac) for own, mac in results.conflicts.items()]
+            return Trial(offered, asked, self.problems(), found, conflicts)
 
         def end(outcome: Trial | Exception) -> None:
             self._trial = None
 
-        trial = self._trial = self.examine(Examination(list(links), list(resolvers), routers)).map(conclude)
+        is_on_lan = reach.has_partners or not self._node.inspect.peers(now)
+        trial = self._trial = self.examine(Examination(list(links), list(resolvers), routers, is_on_lan)).map(conclude)
         trial.then(end)
         return trial

@@ -37,6 +37,7 @@ class SubnetReport(NamedTuple):
 
     ``informed_age``: of its last reply to a trial request on the link. ``trial_age``: of its own last trial request
     there, which got the ``answers``. ``unready_age``: since when it could not serve there alone; ``NEVER`` if it can.
+    ``hears_router``: in that trial, a router answered on the link.
     """
 
     network: str
@@ -47,6 +48,7 @@ class SubnetReport(NamedTuple):
     trial_age: int
     answers: list[Answer]
     unready_age: int
+    hears_router: bool
 
 
 class Absentee(NamedTuple):
@@ -90,6 +92,14 @@ class Router(NamedTuple):
     has_answered: bool
 
 
+class Conflict(NamedTuple):
+    """An address of the sender for which another host answers ARP."""
+
+    interface: str
+    address: str
+    mac: str
+
+
 class Complaint(NamedTuple):
     """One of the sender's health problems."""
 
@@ -105,6 +115,7 @@ class Trial(NamedTuple):
     resolvers: list[Resolver]
     problems: list[Complaint]
     routers: list[Router]
+    conflicts: list[Conflict]
 
 
 def age(at: float, now: float) -> int:

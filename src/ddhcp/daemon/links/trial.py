@@ -31,6 +31,7 @@ DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
 MAX_ROUTERS: Final = 512
+MAX_OWN_ADDRESSES: Final = 8  # per link
 _SILENT: Final = "does not answer"
 
 _ETH_P_ARP: Final = 0x0806
@@ -39,6 +40,8 @@ _MAX_FRAME_BYTES: Final = 9216
 _UDP: Final = struct.Struct("!HHHxx")
 _UDP6_AT: Final = 54  # after the Ethernet and IPv6 headers
 _ALL_DHCP6_SERVERS: Final = IPv6Address("ff02::1:2").packed  # RFC 8415 7.1
+
+Neighbour = tuple[str, str]  # an interface, and an IPv4 address on its link
 
 
 class Link(NamedTuple):
@@ -49,24 +52,30 @@ class Link(NamedTuple):
 
 
 class Examination(NamedTuple):
-    """The links on which to ask, the addresses of the DNS servers, and each router's interface and address."""
+    """The links on which to ask, the addresses of the DNS servers, and the routers.
+
+    ``seeks_conflicts``: no other host should have this machine's addresses, as the nodes of a mesh do.
+    """
 
     links: list[Link]
     resolvers: list[str]
-    routers: list[tuple[str, str]]
+    routers: list[Neighbour]
+    seeks_conflicts: bool
 
 
 @dataclass(slots=True)
 class Results:
     """Who has answered on each link that could be tried, and why clients cannot use each DNS server, or "".
 
-    ``routers``: whether each that could be asked has answered.
+    ``routers``: whether each that could be asked has answered. ``conflicts``: the MAC of another host that has
+    one of this machine's addresses.
     """
 
     answers: dict[Link, list[Sender]]
     resolvers: dict[str, str]
     began_at: float = 0.0
-    routers: dict[str, bool] = field(default_factory=dict)
+    routers: dict[Neighbour, bool] = field(default_factory=dict)
+    conflicts: dict[Neighbour, str] = field(default_factory=dict)
 
 
 def examine(wanted: Examination) -> Results:
@@ -79,7 +88,7 @@ def examine(wanted: Examination) -> Results:
         for address in wanted.resolvers[:MAX_RESOLVERS]:
             _ask_resolver(address, results, questions)
         with contextlib.suppress(OSError):
-            _ask_routers(wanted.routers[:MAX_ROUTERS], results, questions)
+            _ask_neighbours(wanted, results, questions)
         results.began_at = boot_time()
         questions.ask(ATTEMPTS, REPEAT_S)
         questions.receive(results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
@@ -141,28 +150,47 @@ def _sender6(frame: bytes, xid: int) -> Sender | None:
     return (str(IPv6Address(frame[22:38])), reply.server_id[: dhcp6.MAX_DUID].hex()) if is_ours else None
 
 
-# --- routers --------------------------------------------------------------------------------------
+# --- ARP ------------------------------------------------------------------------------------------
 
 
-def _ask_routers(routers: list[tuple[str, str]], results: Results, questions: Questions) -> None:
-    """Ask by ARP as a client would. Many routers ignore an echo request."""
+def _ask_neighbours(wanted: Examination, results: Results, questions: Questions) -> None:
+    """Ask for the routers as a client would, as many ignore an echo request, and probe this machine's addresses."""
     sock = _packet_socket(_ETH_P_ARP)
-    asked = set()
+    probed: set[Neighbour] = set()
 
     def receive() -> None:
         frame, (name, *_) = sock.recvfrom(_MAX_FRAME_BYTES)
-        if (sender := parse_sender(frame, b"")) is not None and (name, dotted(sender[0])) in asked:
-            results.routers[dotted(sender[0])] = True
+        address, mac = parse_sender(frame, b"") or (0, b"")
+        neighbour = name, dotted(address)
+        if neighbour in results.routers:
+            results.routers[neighbour] = True
+        if neighbour in probed and not _is_own_mac(mac):
+            results.conflicts[neighbour] = mac.hex(":")
+
+    def ask(interface: Interface, address: int, sender: int) -> None:
+        questions.add(partial(sock.sendto, probe_frame(interface.mac, address, sender), (interface.name, _ETH_P_ARP)))
 
     questions.listen(sock, receive)
-    for name, router in routers:
+    for name, router in wanted.routers[:MAX_ROUTERS]:
         interface, address = get_interface(name), int(ip_address(router))
-        if interface is None or not interface.mac or not (own := own_address_near(interface, address)):
-            continue
-        results.routers[router] = address in [each[0] for each in (interface.ipv4, *interface.more_ipv4) if each]
-        asked.add((name, router))
-        if not results.routers[router]:
-            questions.add(partial(sock.sendto, probe_frame(interface.mac, address, own), (name, _ETH_P_ARP)))
+        if interface is not None and interface.mac and (own := own_address_near(interface, address)):
+            results.routers[name, router] = address in _addresses(interface)
+            if not results.routers[name, router]:  # a request for an own address would announce it
+                ask(interface, address, own)
+    names = [link.name for link in wanted.links[:MAX_LINKS] if wanted.seeks_conflicts and not link.is_ipv6]
+    for each in filter(None, map(get_interface, names)):
+        for address in _addresses(each)[:MAX_OWN_ADDRESSES] if each.mac else ():
+            probed.add((each.name, dotted(address)))
+            ask(each, address, 0)
+
+
+def _addresses(interface: Interface) -> list[int]:
+    return [each[0] for each in (interface.ipv4, *interface.more_ipv4) if each]
+
+
+def _is_own_mac(mac: bytes) -> bool:
+    """Return whether this machine has replied, as Linux does on each of its interfaces on one link."""
+    return any(each.mac == mac for _, name in socket.if_nameindex() if (each := get_interface(name)))
 
 
 # --- DNS ------------------------------------------------------------------------------------------
