@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from itertools import islice
 from typing import Any, Final
 
-from ...console.errors import SettingsError
-from ...control_protocol.protocol import MAX_REQUEST
 from ...core import Node
 from ...dhcp import option_text
 from ...dhcp.constants import OPT_DNS
@@ -39,12 +38,12 @@ from .arguments import (
 from .health import WARNING, Problem
 from .redundancy import new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
+from .upload import Upload
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
 MAX_LISTED: Final = 1000  # changes, conflicts or inactive entries in one reply
 MAX_PREVIEWED: Final = 10  # changed entries per version in the change log
-_MAX_SOURCE: Final = 4096
 _HOSTS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
 
 
@@ -154,56 +153,35 @@ class ConfigCommands:
     def apply(self, arguments: Arguments) -> Deferred[Answer]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
         prune, kept = bool_argument(arguments, "prune"), set[str]()
+        refusal = "" if prune else "contains no DHCP policy; to remove everything, apply it with --prune"
+        upload = Upload(arguments, refusal)
 
-        def combine(current: Values, wanted: Values) -> Changes:
-            changes = edits.replace_all(current, wanted, prune=prune)
+        def make(shared: RecordMap) -> Changes:
+            current = _with_labels(shared)
+            changes = edits.replace_all(current, upload.read(partial(self._may_replace, shared, prune)), prune=prune)
             kept.update(key for key in current.keys() - changes.keys() if not key.startswith(ORDER))
             return changes
 
-        refusal = "" if prune else "contains no DHCP policy; to remove everything, apply it with --prune"
-        return self._upload(arguments, combine, refusal).map(lambda answer: answer | {"kept": len(kept)})
+        return self._change_by(upload, make, arguments).map(lambda answer: answer | {"kept": len(kept)})
+
+    def _may_replace(self, shared: RecordMap, prune: bool, values: Values) -> bool:
+        result = {**self.manager.consistent_values(shared), **edits.replace_all(shared.values, values, prune=prune)}
+        return self.manager.accepts({key: value for key, value in result.items() if value is not None})
 
     def merge(self, arguments: Arguments) -> Deferred[Answer]:
         """Add the DHCP policy of a TOML file to the shared configuration, and remove nothing."""
-        return self._upload(arguments, edits.merge, "contains no DHCP policy")
-
-    def _upload(
-        self, arguments: Arguments, combine: Callable[[Values, Values], Changes], if_empty: str
-    ) -> Deferred[Answer]:
-        """Apply what ``combine`` makes of the current entries and a document's. ``if_empty``: why it must have any."""
-        toml = string_argument(arguments, "toml", MAX_REQUEST)
-        source = string_argument(arguments, "source", _MAX_SOURCE) or "input"
-        parsed: document.Document | None = None
+        upload = Upload(arguments, "contains no DHCP policy")
 
         def make(shared: RecordMap) -> Changes:
-            nonlocal parsed
+            return edits.merge(_with_labels(shared), upload.read(lambda _: True))  # the edit judges it with the rest
 
-            def fits(values: Values) -> bool:
-                if combine is edits.merge:
-                    return True  # a fragment is judged with the rest, by the edit
-                result = {**self.manager.consistent_values(shared), **combine(shared.values, values)}
-                return self.manager.accepts({key: value for key, value in result.items() if value is not None})
+        return self._change_by(upload, make, arguments)
 
-            try:
-                parsed = document.read(toml, source, fits)
-            except SettingsError as error:
-                rows = [_problem_row(source, line) for line in error.lines]
-                raise RequestError("; ".join(error.lines), problems=rows) from None
-            if not parsed.values and if_empty:
-                raise RequestError(f"{source} {if_empty}")
-            return combine({**shared.values, **labels.values_of(shared)}, parsed.values)
-
-        def with_line(error: Exception) -> Exception:
-            if parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
-                line = parsed.lines.get(str(error).partition(": ")[0].removeprefix(IPV6))
-                error.problems = [{"line": line, "message": str(error)}]
-            return error
-
-        def is_inactive(key: str) -> bool:
-            return parsed is not None and key in parsed.inactive
-
-        changed = self.change(make, arguments, CONFIRM_BULK_S, is_inactive, counts_clients=True)
-        return changed.map_error(with_line).map(lambda answer: answer | {"ignored": parsed and parsed.ignored})
+    def _change_by(
+        self, upload: Upload, make: Callable[[RecordMap], Changes], arguments: Arguments
+    ) -> Deferred[Answer]:
+        changed = self.change(make, arguments, CONFIRM_BULK_S, upload.is_inactive, counts_clients=True)
+        return changed.map_error(upload.with_line).map(upload.with_ignored)
 
     def remove(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove subnets and classes, each named as in "subnet 10.0.5.0/24" or "class phones"."""
@@ -436,9 +414,8 @@ def _ranges(key: str, value: str | None) -> list[tuple[int, int]]:
     return [(int(each.first), int(each.last)) for each in found or ()]
 
 
-def _problem_row(source: str, text: str) -> Answer:
-    found = re.fullmatch(f"{re.escape(source)}(?::([0-9]+))?: (.*)", text)
-    return {"line": int(found[1]) if found and found[1] else None, "message": found[2] if found else text}
+def _with_labels(shared: RecordMap) -> Values:
+    return {**shared.values, **labels.values_of(shared)}
 
 
 def _as_request_error(error: Exception) -> Exception:

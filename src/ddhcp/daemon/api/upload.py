@@ -1,0 +1,57 @@
+"""The TOML document of ``config-apply`` and ``config-merge``, and errors that point to its lines."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final
+
+from ...console.errors import SettingsError
+from ...control_protocol.protocol import MAX_REQUEST
+from ..shared_config import document
+from ..shared_config.records import IPV6, Values
+from .arguments import Answer, Arguments, RequestError, string_argument
+
+_MAX_SOURCE: Final = 4096
+
+
+class Upload:
+    """A command's document. It is parsed during the edit, off the event loop.
+
+    ``if_empty``: why it must have an entry; "" if it need not.
+    """
+
+    def __init__(self, arguments: Arguments, if_empty: str) -> None:
+        self._toml = string_argument(arguments, "toml", MAX_REQUEST)
+        self._source = string_argument(arguments, "source", _MAX_SOURCE) or "input"
+        self._if_empty = if_empty
+        self._parsed: document.Document | None = None
+
+    def read(self, fits: Callable[[Values], bool]) -> Values:
+        """Return the entries. ``fits``: whether they are valid with what is kept. Raises :class:`RequestError`."""
+        try:
+            self._parsed = document.read(self._toml, self._source, fits)
+        except SettingsError as error:
+            raise RequestError("; ".join(error.lines), problems=list(map(self._problem_row, error.lines))) from None
+        if not self._parsed.values and self._if_empty:
+            raise RequestError(f"{self._source} {self._if_empty}")
+        return self._parsed.values
+
+    def _problem_row(self, text: str) -> Answer:
+        found = re.fullmatch(f"{re.escape(self._source)}(?::([0-9]+))?: (.*)", text)
+        return {"line": int(found[1]) if found and found[1] else None, "message": found[2] if found else text}
+
+    def is_inactive(self, key: str) -> bool:
+        """Return whether the document marks an entry as not in force."""
+        return self._parsed is not None and key in self._parsed.inactive
+
+    def with_line(self, error: Exception) -> Exception:
+        """Add the line of the entry that the edit has refused to its error."""
+        if self._parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
+            line = self._parsed.lines.get(str(error).partition(": ")[0].removeprefix(IPV6))
+            error.problems = [{"line": line, "message": str(error)}]
+        return error
+
+    def with_ignored(self, answer: Answer) -> Answer:
+        """Add the document's settings that cannot be shared to the command's answer."""
+        return answer | {"ignored": self._parsed and self._parsed.ignored}
