@@ -8,12 +8,11 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-import time
 from contextlib import closing
 from pathlib import Path
 
 from ddhcp.swarm import MULTICAST_PORT
-from ddhcp.testbed.emulated.machine import Machine, eventually
+from ddhcp.testbed.emulated.machine import Machine
 from ddhcp.testbed.emulated.radio import NEXT_NODE, Air, Router
 from ddhcp.testbed.lifecycle import CLASSIC_PERIODS_IN_T
 
@@ -41,6 +40,8 @@ def build(machine: Machine, name: str, side: int) -> tuple[Air, list[Router]]:
     air = Air(machine, name, pairs)
     routers = [Router(air, f"{name}{x}{y}", originator_interval_ms=5000) for x, y in places]
     for router in routers:
+        # Nobody answers router solicitations here, so their repetitions would blur the count.
+        router.run("for link in bat0 br-client; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_ra; done")
         router.bridge_clients()
     return air, routers
 
@@ -68,11 +69,13 @@ def measure(machine: Machine, side: int, seconds: float) -> dict[str, dict[str, 
     for router in meshes["ddhcp"][1]:
         router.start(*FLAGS.split())
         router.ask("status")
-    eventually(lambda: all(x.ask("status")["blocks"]["ours"] for x in meshes["ddhcp"][1]), "a block for each node")
-    time.sleep(SETTLE_S)
+    machine.eventually(
+        lambda: all(x.ask("status")["blocks"]["ours"] for x in meshes["ddhcp"][1]), "a block for each node"
+    )
+    machine.sleep(SETTLE_S)
     for air, _ in meshes.values():
         start_counting(air)
-    time.sleep(seconds)
+    machine.sleep(seconds)
     scale = 3600 / seconds / side**2
     return {name: {kind: round(n * scale, 1) for kind, n in counted(air).items()} for name, (air, _) in meshes.items()}
 

@@ -6,9 +6,11 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from ddhcp.testbed.emulated.machine import Client, eventually
+from ddhcp.core.membership.startup_learning import POLL_S
+from ddhcp.testbed.emulated.gluon import GluonRouter
+from ddhcp.testbed.emulated.machine import Client
 from ddhcp.testbed.emulated.radio import NEXT_NODE, Air, Router
-from support.openwrt import ROOT, configure_gluon, ebtables_rules, started
+from support.openwrt import ROOT, configure_gluon, ebtables_rules, firewall_rules, started
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]
 
@@ -17,9 +19,9 @@ TIMERS = ("-b", "2", "-t", "3", "-B", "600", "-o", "lease-time=1h")
 ON_EACH_NODE = ("-c", "br-client", "-i", "bat0", *TIMERS)
 
 
-def routers(machine, names="abc", loss=0):
+def routers(machine, names="abc", **options):
     air = Air(machine, "air", IN_A_LINE)
-    return [Router(air, name, loss=loss) for name in names]
+    return [Router(air, name, **options) for name in names]
 
 
 def wait_for_each_other(nodes):
@@ -31,11 +33,11 @@ def wait_for_each_other(nodes):
         is_replicated = not copies["unreplicated"] and (copies["peers"] or not copies["leases"])
         return is_replicated and not status["learning"] and len(node.ask("peers")["peers"]) >= len(nodes) - 1
 
-    eventually(lambda: all(map(is_settled, nodes)), "the nodes to know each other")
+    nodes[0].machine.eventually(lambda: all(map(is_settled, nodes)), "the nodes to know each other")
 
 
 def test_a_client_roams_with_loss_while_each_node_reboots_without_its_store(machine):
-    a, b, c = nodes = routers(machine, loss=10)
+    a, b, c = nodes = routers(machine, loss=10, avoids_loops=True)
     flags = (*ON_EACH_NODE, "-N", "10.0.0.0/26")
     for node in nodes:
         node.route_clients()
@@ -75,22 +77,20 @@ def test_a_node_that_boots_out_of_range_leases_nothing_until_it_hears_the_mesh(m
     late = Client(machine, "late", b)
     late.boot()
     address = Client(machine, "early", a).lease()
-    eventually(lambda: b.ask("status")["uptime_s"] > 10, "the time after which a node on a LAN serves")
+    machine.eventually(lambda: b.ask("status")["uptime_s"] > 10, "the time after which a node on a LAN serves")
     assert b.ask("status")["learning"]
     assert late.events() == [["deconfig"]]
     b.set_in_range(True)
     assert late.lease() != address
 
 
-def test_gluon_nodes_serve_with_the_files_of_the_package(machine, tmp_path):
+def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine, tmp_path):
     site = f"""prefix4 = '10.0.0.0/16', next_node = {{ip4 = '{NEXT_NODE}'}},
         ddhcpd = {{range = '10.0.4.0/27', tentative_timeout = 3, dhcp_lease_time = 3600}}"""
-    flags = started(configure_gluon(site)["ddhcpd"], tmp_path)[1:]
-    a, b = nodes = routers(machine, "ab")
-    for node in nodes:
-        node.wire_as_gluon(ebtables_rules())
-    for node in nodes:
-        node.wait_for_routes(1)
+    files = configure_gluon(site)
+    flags = started(files["ddhcpd"], tmp_path)[1:]
+    air = Air(machine, "air", IN_A_LINE)
+    a, b = nodes = [GluonRouter(air, name) for name in "ab"]
     printer = Client(machine, "printer", b)
     printer.run("ip address add 10.0.4.9/16 dev eth0")
     phone = Client(machine, "phone", a)
@@ -98,6 +98,23 @@ def test_gluon_nodes_serve_with_the_files_of_the_package(machine, tmp_path):
     reservation = f'[[reservation]]\nmac = "{mac}"\naddress = "10.0.4.9"'
     for node in nodes:
         node.start(*flags, "-F", node.write("ddhcp.toml", reservation), *["-L"] * (node is a))
+    a.eventually(lambda: a.ask("status")["blocks"]["ours"], "a block")
+
+    visitor = Client(machine, "visitor", a)
+    visitor.boot()
+    a.eventually(lambda: a.rejected() >= 6, "the rejection of three DISCOVERs on both interfaces")
+    assert visitor.events() == [["deconfig"]]
+    for node in nodes:
+        node.add_firewall_rules(firewall_rules(files["firewall"]))
+    rejected = [node.rejected() for node in nodes]
+    visitor.lease()
+
+    visitor.eventually(lambda: visitor.run("ping -c 1 -W 1 10.0.4.9 || true").count("1 received"), "the mesh")
+    machine.sleep(3 * POLL_S)
+    assert a.ask("peers")["peers"] == b.ask("peers")["peers"] == []
+    assert b.ask("status")["learning"]
+    for node in nodes:
+        node.add_ebtables_rules(ebtables_rules())
     wait_for_each_other(nodes)
 
     address = phone.lease()
@@ -106,6 +123,7 @@ def test_gluon_nodes_serve_with_the_files_of_the_package(machine, tmp_path):
     phone.roam(b)
     assert phone.renew() == address
     assert a.problems() == b.problems() == set()
+    assert [node.rejected() for node in nodes] == rejected
 
 
 def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
@@ -121,7 +139,7 @@ def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
         gateway.start(*flags, *["-L"] * (gateway is a))
     wait_for_each_other([a, c])
     a.spawn(f"{script} {a.socket} bat0 100mbit/100mbit")
-    eventually(lambda: "*" in b.run("batctl gateways -H -n"), "the selection of a")
+    machine.eventually(lambda: "*" in b.run("batctl gateways -H -n"), "the selection of a")
     c.run("batctl gw_mode server 1mbit/1mbit")
     first = Client(machine, "first", b).lease()
 
@@ -139,9 +157,11 @@ def test_a_released_address_is_leased_again_although_the_mesh_has_cached_it(mach
     address = first.lease()
     assert first.renew() == address
     first.release()
-    eventually(lambda: not a.ask("status")["leases"]["leased"], "the release")
+    machine.eventually(lambda: not a.ask("status")["leases"]["leased"], "the release")
     released_at = a.ask("status")["uptime_s"]
-    eventually(lambda: a.ask("status")["uptime_s"] > released_at + 11, "the result of the idle probe to be stale")
+    machine.eventually(
+        lambda: a.ask("status")["uptime_s"] > released_at + 11, "the result of the idle probe to be stale"
+    )
     assert address in a.run("batctl dat_cache -H -n")
     assert second.lease() == address
     assert "address-in-use" not in a.read("log")

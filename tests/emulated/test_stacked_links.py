@@ -6,7 +6,7 @@ import base64
 
 import pytest
 
-from ddhcp.testbed.emulated.machine import Client, Host, eventually
+from ddhcp.testbed.emulated.machine import Client, Host
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]
 
@@ -18,12 +18,14 @@ def kill_the_busier(servers):
         redundancy = server.ask("status")["redundancy"]
         return redundancy["peers"] and not redundancy["unreplicated"]
 
-    eventually(lambda: all(map(is_replicated, servers)), "the replicas")
+    servers[0].machine.eventually(lambda: all(map(is_replicated, servers)), "the replicas")
     max(servers, key=lambda server: server.read("log").count("lease-granted")).stop()
 
 
 def wait_for_partner(servers):
-    eventually(lambda: all(server.ask("peers")["peers"] for server in servers), "the servers to meet")
+    servers[0].machine.eventually(
+        lambda: all(server.ask("peers")["peers"] for server in servers), "the servers to meet"
+    )
 
 
 def test_a_pair_serves_a_vlan_trunk_on_a_bond(machine):

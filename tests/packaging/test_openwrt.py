@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from support.openwrt import FILES, RECIPE, ROOT, configure_gluon, started
+from support.openwrt import FILES, RECIPE, ROOT, configure_gluon, firewall_rules, started
 
 EXPECTED = {
     "client-interfaces": '["br-client"]', "server-interface": '"bat0"', "network": '"10.0.0.0/16"', "block-bits": "3",
@@ -136,7 +136,7 @@ def test_gluon_takes_the_settings_from_its_site(tmp_path: Path) -> None:
         "server-identifier": '"10.8.0.1"', "subnet-mask": '"255.255.192.0"',
     }  # fmt: skip
     assert {key: found.get(key) for key in expected} == expected
-    rules = [dict(re.findall(r"option (\w+) '(.*)'", rule)) for rule in files["firewall"].split("config rule")[1:]]
+    rules = firewall_rules(files["firewall"])
     opened = {(rule["src"], rule["dest_port"]) for rule in rules if rule["target"] == "ACCEPT"}
     assert opened == {("mesh", "1234-1235"), ("mesh", "67"), ("loc_client", "67")}
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -77,3 +78,8 @@ def configure_gluon(site: str, before: str = "") -> dict[str, str]:
 def ebtables_rules() -> list[str]:
     """Return the rules that the package adds to Gluon's."""
     return lua("rule = print", "ebtables.lua").splitlines()
+
+
+def firewall_rules(saved: str) -> list[dict[str, str]]:
+    """Return the options of each rule in a saved UCI file."""
+    return [dict(re.findall(r"option (\w+) '(.*)'", rule)) for rule in saved.split("config rule")[1:]]

@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -36,6 +37,12 @@ def run(host: str, script: str) -> tuple[int, str]:
 def read(path: str) -> str:
     """Return a file's text."""
     return Path(path).read_text(errors="replace")
+
+
+def sleep(seconds: float) -> float:
+    """Let time pass in the machine, and return its clock."""
+    time.sleep(seconds)
+    return time.monotonic()
 
 
 def start(host: str, arguments: list[str], log: str) -> int:
@@ -69,7 +76,7 @@ def query(path: str, command: str) -> object:
 
 def main() -> None:
     """Serve requests until the input ends."""
-    functions: dict[str, Callable[..., object]] = {x.__name__: x for x in (run, read, start, stop, query)}
+    functions: dict[str, Callable[..., object]] = {x.__name__: x for x in (run, read, sleep, start, stop, query)}
     for line in sys.stdin:
         name, *arguments = json.loads(line)
         try:

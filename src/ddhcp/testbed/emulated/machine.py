@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import compileall
 import json
+import math
 import select
 import signal
 import subprocess
@@ -14,13 +15,13 @@ from typing import Any, TypeVar
 
 from .. import kernel
 from ..network import TestbedError
-from ..waiting import wait_until
 
-PATIENCE_S = 300.0  # emulation is ten times slower than its host, which may be busy as well
+PATIENCE_S = 240.0  # on the machine's clock
 FILES = "/run/hosts"  # in the machine: a directory for each host
-_CALL_S = 900.0  # the first call includes the boot
-_POLL_S = 0.5
+_CALL_S = 900.0  # on this host's clock; the first call includes the boot
+_POLL_S = 1.0
 _PACKAGE = Path(__file__).resolve().parents[2]
+_GRANTED = ("bound", "renew")
 _CLIENT_SCRIPT = """#!/bin/sh
 case $1 in
 bound | renew) ip address replace "$ip/$mask" dev eth0 ;;
@@ -32,13 +33,8 @@ echo "$1 $ip" >>"${0%/*}/events"
 T = TypeVar("T")
 
 
-def eventually(condition: Callable[[], T], what: str) -> T:
-    """Wait for a condition in the machine, and return its first true result. Raises :class:`TimeoutError`."""
-    return wait_until(condition, PATIENCE_S, what, _POLL_S)
-
-
 class Machine:
-    """A machine booted by ``tool``, the path of ``tools/vm``."""
+    """A machine booted by ``tool``, the path of ``tools/vm``. It runs in virtual time, which skips waits."""
 
     def __init__(self, tool: Path) -> None:
         self.hosts: list[Host] = []
@@ -46,8 +42,9 @@ class Machine:
         subprocess.run([tool], check=True)
         # Looking for a program in a directory of the host is slow, so the PATH is short.
         path = f"PATH=/usr/bin:/usr/sbin:{tool.parents[1]}/build/programs/bin:{Path(sys.executable).parent}"
+        agent = (sys.executable, "-m", f"{__package__}.agent")
         self._process = subprocess.Popen(
-            [tool, "env", path, f"PYTHONPATH={_PACKAGE.parent}", sys.executable, "-m", f"{__package__}.agent"],
+            [tool, "--virtual-time", "env", path, f"PYTHONPATH={_PACKAGE.parent}", *agent],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, preexec_fn=kernel.die_with_parent,
         )  # fmt: skip
 
@@ -63,6 +60,20 @@ class Machine:
         except ValueError:
             self._process.kill()
             raise TestbedError(f"the emulated machine does not answer {request}: {line}{answers.read()}") from None
+
+    def sleep(self, seconds: float) -> float:
+        """Let time pass in the machine, and return its clock."""
+        return float(self.call("sleep", seconds))
+
+    def eventually(self, condition: Callable[[], T], what: str) -> T:
+        """Wait for a condition in the machine, and return its first true result. Raises :class:`TimeoutError`."""
+        give_up_at = math.inf
+        while not (answer := condition()):
+            now = self.sleep(_POLL_S)
+            give_up_at = min(give_up_at, now + PATIENCE_S)
+            if now > give_up_at:
+                raise TimeoutError(f"{what}: not within {PATIENCE_S:g} s")
+        return answer
 
     def run(self, script: str, host: str = "") -> str:
         """Run a shell script, and return its output. Raises :class:`TestbedError` if it fails."""
@@ -85,7 +96,7 @@ class Machine:
     def close(self) -> None:
         """Switch the machine off."""
         try:
-            self._process.communicate(timeout=PATIENCE_S)
+            self._process.communicate(timeout=_CALL_S)
         finally:
             self._process.kill()
 
@@ -106,6 +117,10 @@ class Host:
     def run(self, script: str) -> str:
         """Run a shell script on the host, and return its output. Raises :class:`TestbedError` if it fails."""
         return self.machine.run(script, self.name)
+
+    def eventually(self, condition: Callable[[], T], what: str) -> T:
+        """Wait for a condition about this host, and return its first true result. Raises :class:`TimeoutError`."""
+        return self.machine.eventually(condition, f"{what} at {self.name}")
 
     def spawn(self, command: str) -> int:
         """Start a command in the background, with its output in the log, and return its process ID."""
@@ -134,7 +149,7 @@ class Host:
 
     def ask(self, command: str) -> Any:
         """Return the daemon's answer to a management command, once it gives one."""
-        return eventually(lambda: self.machine.call("query", self.socket, command), f"the daemon of {self.name}")
+        return self.eventually(lambda: self.machine.call("query", self.socket, command), "the daemon")
 
     def problems(self) -> set[str]:
         """Return the names of the daemon's health problems."""
@@ -186,10 +201,9 @@ class Client(Host):
     def release(self) -> None:
         """Release the lease, and give up the address."""
         self.run(f"kill -USR2 {self._udhcpc}")
-        eventually(lambda: self.events()[-1] == ["deconfig"], f"the release by {self.name}")
+        self.eventually(lambda: self.events()[-1] == ["deconfig"], "the release")
 
     def _granted(self, cause: Callable[[], object]) -> str:
         seen = len(self.events())
         cause()
-        what = f"a lease for {self.name}"
-        return eventually(lambda: [x[1] for x in self.events()[seen:] if x[0] in ("bound", "renew")], what)[0]
+        return self.eventually(lambda: [x[1] for x in self.events()[seen:] if x[0] in _GRANTED], "a lease")[0]

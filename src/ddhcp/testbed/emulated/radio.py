@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from .machine import Host, Machine, eventually
+from .machine import Host, Machine
 
 NEXT_NODE, NEXT_NODE_MAC = "10.0.0.1", "02:00:0a:00:00:01"  # the address that every router has for its clients
 
@@ -24,11 +24,16 @@ class Air(Host):
 
 
 class Router(Host):
-    """A host with ``bat0`` and ``br-client``. Its radio fails to receive ``loss`` percent of all frames."""
+    """A host with ``bat0`` and ``br-client``. Its radio fails to receive ``loss`` percent of all frames.
 
-    def __init__(self, air: Air, name: str, *, loss: int = 0, originator_interval_ms: int = 500) -> None:
+    ``avoids_loops``: keep bridge loop avoidance on, with which a new ``bat0`` drops all multicasts for 20 to 30 s.
+    """
+
+    def __init__(
+        self, air: Air, name: str, *, loss: int = 0, originator_interval_ms: int = 500, avoids_loops: bool = False
+    ) -> None:
         super().__init__(air.machine, name)
-        self._air, self._interval_ms = air, originator_interval_ms
+        self._air, self._interval_ms, self._avoids_loops = air, originator_interval_ms, avoids_loops
         self._mac = (b"\x02\xba" + name.encode()[-4:].rjust(4)).hex(":")
         self.run(f"""
             ip link add radio mtu 1560 type veth peer name to-{name} mtu 1560 netns {air.name}
@@ -40,9 +45,12 @@ class Router(Host):
         self._add_bat0()
 
     def _add_bat0(self) -> None:
-        self.run(
-            f"batctl if add radio; batctl orig_interval {self._interval_ms}; ip link set bat0 address {self._mac} up"
-        )
+        self.run(f"""
+            batctl if add radio
+            batctl orig_interval {self._interval_ms}
+            batctl bridge_loop_avoidance {int(self._avoids_loops)}
+            ip link set bat0 address {self._mac} up
+        """)
 
     def route_clients(self) -> None:
         """Give ``br-client`` the addresses that all routers share, and keep it apart from the mesh."""
@@ -52,40 +60,13 @@ class Router(Host):
         """Make ``bat0`` a port of ``br-client``."""
         self.run("ip link set bat0 master br-client")
 
-    def wire_as_gluon(self, allowed: Iterable[str]) -> None:
-        """Bridge the clients into the mesh, and filter as Gluon does. ``allowed``: ebtables rules of packages."""
-        rules = [
-            "FORWARD -i bat0 -o local-port -j DROP",
-            "FORWARD -i local-port -o bat0 -j DROP",
-            f"FORWARD -o bat0 -p ARP --arp-ip-dst {NEXT_NODE} -j DROP",
-            "FORWARD -o bat0 -d Multicast -j MULTICAST_OUT",
-            "OUTPUT -o bat0 -d Multicast -j MULTICAST_OUT",
-            "MULTICAST_OUT -p ARP -j RETURN",
-            "MULTICAST_OUT -p IPv6 --ip6-protocol ipv6-icmp --ip6-icmp-type ! echo-request -j RETURN",
-            *allowed,
-            "MULTICAST_OUT -j DROP",
-        ]
-        # An unpacked ebtables does not find its libraries.
-        self.run(f"""
-            ip link set br-client address {self._mac}
-            ip link add local-node address {NEXT_NODE_MAC} up type veth peer name local-port
-            ip link set local-port master br-client up
-            ip address add {NEXT_NODE}/16 dev local-node
-            echo 1 >/proc/sys/net/ipv4/conf/br-client/arp_ignore
-            unpacked=$(dirname "$(command -v ebtables-legacy)")/../root/usr/lib/ebtables
-            [ -e /usr/lib/libebtc.so.0 ] || [ ! -d "$unpacked" ] || ln -s "$unpacked"/* /usr/lib
-            ebtables-legacy -N MULTICAST_OUT -P RETURN
-            {"; ".join(f"ebtables-legacy -A {rule}" for rule in rules)}
-        """)
-        self.bridge_clients()
-
     def set_in_range(self, is_in_range: bool) -> None:
         """Let the radio reach its neighbours, or none. ``bat0`` has a carrier either way."""
         self._air.run(f"ip link set to-{self.name} {'master air' if is_in_range else 'nomaster'}")
 
     def wait_for_routes(self, count: int) -> None:
         """Wait until batman-adv has routes to ``count`` other routers."""
-        eventually(lambda: self.run("batctl originators -H -n").count("*") >= count, f"the routes of {self.name}")
+        self.eventually(lambda: self.run("batctl originators -H -n").count("*") >= count, "the routes")
 
     def power_cycle(self) -> None:
         """Kill the daemon, and begin with a new ``bat0``, which has no routes."""
