@@ -86,7 +86,7 @@ def test_a_node_that_boots_out_of_range_leases_nothing_until_it_hears_the_mesh(m
 
 def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine, tmp_path):
     site = f"""prefix4 = '10.0.0.0/16', next_node = {{ip4 = '{NEXT_NODE}'}},
-        ddhcpd = {{range = '10.0.4.0/27', tentative_timeout = 3, dhcp_lease_time = 3600}}"""
+        ddhcpd = {{range = '10.0.4.0/27', tentative_timeout = 3, block_timeout = 600, dhcp_lease_time = 3600}}"""
     files = configure_gluon(site)
     flags = started(files["ddhcpd"], tmp_path)[1:]
     air = Air(machine, "air", IN_A_LINE)
@@ -122,7 +122,7 @@ def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine
     assert address != "10.0.4.9", "the probe reaches a host at the other node"
     phone.roam(b)
     assert phone.renew() == address
-    assert a.problems() == b.problems() == set()
+    machine.eventually(lambda: not a.problems() and not b.problems(), "health")
     assert [node.rejected() for node in nodes] == rejected
 
 

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from .. import kernel
 from ..network import TestbedError
 
-PATIENCE_S = 240.0  # on the machine's clock
+PATIENCE_S = 480.0  # on the machine's clock, which also runs while it waits for files of this host
 FILES = "/run/hosts"  # in the machine: a directory for each host
 _CALL_S = 900.0  # on this host's clock; the first call includes the boot
 _POLL_S = 1.0
