@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -40,8 +41,6 @@ def build(machine: Machine, name: str, side: int) -> tuple[Air, list[Router]]:
     air = Air(machine, name, pairs)
     routers = [Router(air, f"{name}{x}{y}", originator_interval_ms=5000) for x, y in places]
     for router in routers:
-        # Nobody answers router solicitations here, so their repetitions would blur the count.
-        router.run("for link in bat0 br-client; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_ra; done")
         router.bridge_clients()
     return air, routers
 
@@ -72,10 +71,10 @@ def measure(machine: Machine, side: int, seconds: float) -> dict[str, dict[str, 
     machine.eventually(
         lambda: all(x.ask("status")["blocks"]["ours"] for x in meshes["ddhcp"][1]), "a block for each node"
     )
-    machine.sleep(SETTLE_S)
+    time.sleep(SETTLE_S)
     for air, _ in meshes.values():
         start_counting(air)
-    machine.sleep(seconds)
+    time.sleep(seconds)
     scale = 3600 / seconds / side**2
     return {name: {kind: round(n * scale, 1) for kind, n in counted(air).items()} for name, (air, _) in meshes.items()}
 
@@ -86,7 +85,7 @@ def main() -> int:
     parser.add_argument("--side", type=int, default=3, choices=range(2, 5), help="routers along a side of the square")
     parser.add_argument("--seconds", type=float, default=1200.0, metavar="S", help="how long to count")
     options = parser.parse_args()
-    with closing(Machine(Path(__file__).resolve().parents[1] / "tools" / "vm")) as machine:
+    with closing(Machine(Path(__file__).resolve().parents[1] / "tools" / "vm", skips_waits=False)) as machine:
         print(json.dumps(measure(machine, options.side, options.seconds)))
     return 0
 

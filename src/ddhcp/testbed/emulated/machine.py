@@ -34,9 +34,9 @@ T = TypeVar("T")
 
 
 class Machine:
-    """A machine booted by ``tool``, the path of ``tools/vm``. It runs in virtual time, which skips waits."""
+    """A machine booted by ``tool``, the path of ``tools/vm``. ``skips_waits``: run it in virtual time."""
 
-    def __init__(self, tool: Path) -> None:
+    def __init__(self, tool: Path, *, skips_waits: bool = True) -> None:
         self.hosts: list[Host] = []
         compileall.compile_dir(_PACKAGE, quiet=1)  # or the machine would, slowly
         subprocess.run([tool], check=True)
@@ -44,7 +44,7 @@ class Machine:
         path = f"PATH=/usr/bin:/usr/sbin:{tool.parents[1]}/build/programs/bin:{Path(sys.executable).parent}"
         agent = (sys.executable, "-m", f"{__package__}.agent")
         self._process = subprocess.Popen(
-            [tool, "--virtual-time", "env", path, f"PYTHONPATH={_PACKAGE.parent}", *agent],
+            [tool, *["--virtual-time"] * skips_waits, "env", path, f"PYTHONPATH={_PACKAGE.parent}", *agent],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, preexec_fn=kernel.die_with_parent,
         )  # fmt: skip
 
