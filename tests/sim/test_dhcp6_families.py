@@ -10,7 +10,7 @@ from ddhcp.core.clients.dhcp6.former_prefixes import FormerPrefixes
 from ddhcp.core.inspection.service import ServiceInspection, ServiceView
 from ddhcp.dhcp6 import Message
 from ddhcp.dhcp6 import constants as c
-from ddhcp.sim.addresses import as_text, leasables
+from ddhcp.sim.addresses import as_prefix, as_text, leasables
 from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.fault import EDIT, MOVE, PERMANENT, Fault
 from ddhcp.sim.lan.simulation import LanSimulation
@@ -119,6 +119,14 @@ def test_every_invariant_holds_in_a_dual_stack_mesh(seed: int) -> None:
     report, _ = Campaign("mesh-ipv6", {"nodes": 3, "clients": 9, "lease_s": 60}).run(seed)
     assert report.violations == []
     assert report.figures.kept > 0
+
+
+@pytest.mark.slow
+def test_every_invariant_holds_while_delegated_lengths_are_edited() -> None:
+    """For a while the servers differ, and a router hears only the one that leaves delegation to its partner."""
+    report, _ = Campaign("ipv6-edits", {}).run(29)
+    assert len({as_prefix(each[-1].addresses.start).length for each in report.setup.edits}) > 1
+    assert report.violations == []
 
 
 def test_missing_replicas_are_reported_while_another_pool_differs() -> None:

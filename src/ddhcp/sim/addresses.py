@@ -38,6 +38,11 @@ def as_prefix(address: int) -> Prefix:
     return Prefix(address >> 8 >> spare << spare, address & 255)
 
 
+def overlap(one: int, other: int) -> bool:
+    """Return whether two addresses are the same, or one of two delegated prefixes contains the other."""
+    return one == other or (is_delegated(one) and is_delegated(other) and as_prefix(one).overlaps(as_prefix(other)))
+
+
 def as_text(address: int) -> str:
     """Format an address of either family, or a prefix."""
     return str(as_prefix(address)) if is_ipv6(address) else dotted(address)

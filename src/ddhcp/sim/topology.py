@@ -56,9 +56,9 @@ def usable_addresses6(prefix: int) -> range:
     return leasables(network6_of(prefix) + 0x100, 256)
 
 
-def usable_prefixes(prefix: int) -> range:
-    """Return the prefixes for the routers on the link that has an IPv4 network."""
-    return leasables(DELEGATED | prefix << 72, 256, DELEGATED_LENGTH)
+def usable_prefixes(prefix: int, length: int = DELEGATED_LENGTH) -> range:
+    """Return the prefixes of a length for the routers on the link that has an IPv4 network. They fill a /48."""
+    return leasables(DELEGATED | prefix << 72, 1 << (length - 48), length)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,8 +102,10 @@ class Segment:
 
     def usable(self, servers: int) -> range:
         """Return the addresses or prefixes that ranges and reservations on a LAN may have."""
+        if self.has_prefixes:
+            return usable_prefixes(self.prefix, as_prefix(self.addresses.start).length)
         if self.is_ipv6:
-            return usable_prefixes(self.prefix) if self.has_prefixes else usable_addresses6(self.prefix)
+            return usable_addresses6(self.prefix)
         return range(self.prefix + FIRST_SERVER + servers, self.prefix + 255)
 
     def reserved_for(self, client: int) -> int | None:

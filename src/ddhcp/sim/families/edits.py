@@ -6,10 +6,12 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
+from ...core.ipv6.holder import around
+from ..addresses import as_prefix, leasable, leasables
 from ..client_behaviour import Behaviour
 from ..fault import EDIT, MOVE, RUSH, STOP_S, Fault
 from ..setup import Setup
-from ..topology import Segment
+from ..topology import DELEGATED_LENGTH, Segment
 from .family import Fixed, chosen, prefix_len_for
 
 MESH_EDITS = 4  # in a run of the family "mesh-edits"
@@ -48,6 +50,16 @@ def replace_pool(segment: Segment, usable: range, rng: random.Random) -> Segment
     first, size = rng.choice(((first, max(SMALLEST_RANGE, size // 2)), (first, 2 * size), (first ^ size, size)))
     first &= -size
     return replace(segment, addresses=usable[first : first + size] or segment.addresses)
+
+
+def change_length(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Delegate halves or pairs of the present prefixes, from the same pool. Reservations get the new length too."""
+    old, count = as_prefix(segment.addresses.start), len(segment.addresses)
+    length = old.length + (rng.choice((-1, 1)) if count > SMALLEST_RANGE and old.length > DELEGATED_LENGTH - 2 else 1)
+    count = count * 2 if length > old.length else count // 2
+    clients = {leasable(around(as_prefix(x).first, length).first, length): client for client, x in segment.reservations}
+    reservations = tuple((client, address) for address, client in clients.items())
+    return replace(segment, addresses=leasables(old.first, count, length), reservations=reservations)
 
 
 def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
@@ -91,7 +103,8 @@ def edits_for(segment: Segment, edits: tuple[Edit, ...]) -> tuple[Edit, ...]:
     if not segment.is_ipv6:
         return edits
     edits = tuple(each for each in edits if each is not change_lease_time)
-    return tuple(replace_pool if each in OF_RANGES else each for each in edits) if segment.has_prefixes else edits
+    of_pools = dict(zip(OF_RANGES, (replace_pool, change_length) * 2, strict=True))
+    return tuple(of_pools.get(each, each) for each in edits) if segment.has_prefixes else edits
 
 
 def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_restart: bool) -> list[Fault]:

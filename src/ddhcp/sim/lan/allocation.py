@@ -6,7 +6,7 @@ import itertools
 import math
 
 from ...dhcp import Message
-from ..addresses import as_text
+from ..addresses import as_text, is_delegated, overlap
 from ..checks.configurations import Configurations
 from ..client import Client
 from ..host import DdhcpHost
@@ -104,7 +104,12 @@ class AllocationChecker:
         if not configurations.is_uniform or configurations.edited_at > self._complete_at:
             return None
         reserved = configurations.in_force(client.number)[-1].reserved_for(client.number)
-        others = [at for chaddr, at in self._free_for.get(reserved or 0, {}).items() if chaddr != client.chaddr]
+        others = [
+            at
+            for leased in self._leased_as(reserved or 0)
+            for chaddr, at in self._free_for[leased].items()
+            if chaddr != client.chaddr or leased != reserved
+        ]
         return reserved if max(others, default=0.0) <= self._complete_at else None
 
     def _unchanged_reservation(self, client: Client) -> int | None:
@@ -226,10 +231,17 @@ class AllocationChecker:
     def _free(self, since: float) -> int:
         return sum(self._free_at(address) <= since for address in self._open())
 
+    def _leased_as(self, address: int) -> list[int]:
+        """Return what has been leased of an address: itself and, for a prefix, those of other lengths that overlap."""
+        if is_delegated(address):
+            return [each for each in self._ends_at if overlap(each, address)]
+        return [address] if address in self._ends_at else []
+
     def _free_at(self, address: int) -> float:
-        """Return when an address is free. After a failure, a server knows only a bound on its last renewal."""
-        if address not in self._ends_at:
-            return 0.0
+        return max(map(self._over_at, self._leased_as(address)), default=0.0)
+
+    def _over_at(self, address: int) -> float:
+        """Return when a lease is over. After a failure, a server knows only a bound on its last renewal."""
         ends_at, availability = self._ends_at[address], self._availability
         is_exact = availability.failed_until + availability.sync_s < ends_at - self._longest_s
         margin_s = 0.02 * self._longest_s + availability.sync_s

@@ -212,6 +212,8 @@ class Associations(Component):
     def _allocate(self, transaction: Transaction, association: Association, hint: Address, now: float) -> None:
         reserved = self._pools.reserved(transaction, association)
         pool = self._pools.for_new(transaction, association, hint, reserved)
+        if pool is None and transaction.client.pools[association.group]:  # left to a partner with other lengths
+            self._decisions.note(association.chaddr, now, "DISCOVER", "asking", "other-node")
         if pool is None or self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
