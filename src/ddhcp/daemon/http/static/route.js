@@ -26,7 +26,7 @@ export function href(page, subject = "", query = {}) {
 
 // Changes filters in place, so that Back returns to them, but does not step through them.
 export function setQuery(changes) {
-  const { page, subject, query } = route.get();
+  const { page, subject, query } = parse(); // `route` lags behind a navigation, which this must not undo
   history.replaceState(null, "", document.URL.split("#")[0] + href(page, subject, { ...query, ...changes }));
   route.set(parse());
 }

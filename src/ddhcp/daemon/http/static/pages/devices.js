@@ -99,7 +99,7 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
   useEffect(() => {
     const timer = setTimeout(() => text !== search && setQuery({ search: text }), DEBOUNCE_MS);
     return () => clearTimeout(timer);
-  }, [text]);
+  }, [text, search]);
   async function openOnlyMatch(typed) {
     setQuery({ search: typed });
     const { devices } = await get(withQuery("devices", { search: typed.trim(), show, subnet, limit: 2 }));
