@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -30,6 +31,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     if "isolated" in getattr(item, "fixturenames", ()):
         item.add_marker("netns")
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()  # or every full garbage collection scans thousands of collected tests and their modules
 
 
 @pytest.fixture(scope="session")

@@ -117,6 +117,7 @@ def test_a_client_that_roams_keeps_its_address_at_a_round_trip_of_500_ms(seed) -
         assert replies_to(swarm, node, message(c.DISCOVER, 1, next(XIDS)), 3)[0][:2] == (c.OFFER, address)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 5])
 def test_at_20_percent_loss_99_of_100_joining_nodes_own_a_block_and_serve_within_30_seconds(nodes) -> None:
     slow = 0
