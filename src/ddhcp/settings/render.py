@@ -115,9 +115,9 @@ def needs_restart(setting: Setting[object]) -> bool:
 def reference() -> str:
     """Generate the settings tables for docs/configuration.md."""
     parts: list[str] = []
-    for table, about in TABLES.items():
+    for table in TABLES:
         if own := settings_in(table):
-            parts.append(f"### `[{table}]`\n\n{about}" if table else "### Top-level settings")
+            parts.append(f"### `[{table}]`" if table else "### Top-level settings")
             parts.append(_reference_table(own))
     uses = Counter(setting for entries in ENTRIES for setting in entries.settings)
     common = [setting for setting, count in uses.items() if count > 1]
