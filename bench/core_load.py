@@ -75,12 +75,14 @@ class Run:
     """Servers on a lossless link, and clients that accept the first offer.
 
     ``steps``: what the nodes were fed. ``waits_s``: for each bound client, the time since its first message.
+    ``idle_s``: the time in which the servers had nothing to do.
     """
 
     def __init__(self, setup: Setup) -> None:
         self.setup, self.now = setup, 1000.0
         self.steps: list[Step] = []
         self.waits_s: list[float] = []
+        self.idle_s = 0.0
         self.digest = hashlib.sha256()
         self._nodes = setup.nodes()
         self._queue: deque[tuple[int, e.Event]] = deque()
@@ -94,26 +96,41 @@ class Run:
                 self._feed(number, e.ClientLink6Up(link))
             self._feed(number, e.Start())
             self._feed(number, e.ServerLinkUp(own_mac, _address(number)))
-        settled_at = self.now + SETTLE_S
-        while self.now < settled_at:
-            self._turn()
+        self.pause(SETTLE_S)
 
-    def bind(self, clients: range, in_flight: int) -> None:
-        """Bind new clients, of which at most ``in_flight`` wait at a time. Raises RuntimeError."""
+    def pause(self, seconds: float) -> None:
+        """Let time pass without new clients."""
+        ends_at = self.now + seconds
+        while self.now < ends_at:
+            self._turn(ends_at)
+
+    def bind(self, clients: range, in_flight: int, *, with_hints: bool = False) -> None:
+        """Bind new clients, of which at most ``in_flight`` wait at a time. Raises RuntimeError.
+
+        ``with_hints``: each asks for an address of its own in the middle of the range.
+        """
         waiting, ends_at = deque(clients), self.now + MAX_RUN_S
         while waiting or self._began_at:
             while waiting and len(self._began_at) < in_flight:
                 client = waiting.popleft()
                 self._began_at[client] = self.now
-                self._send(client, None)
+                self._send(client, self._hint(client) if with_hints else {})
             self._turn()
             if self.now > ends_at:
                 raise RuntimeError(f"{len(waiting) + len(self._began_at)} clients got no lease")
 
-    def _turn(self) -> None:
+    def _hint(self, client: int) -> dict[int, bytes]:
+        if self.setup.is_ipv6:
+            address = (_SERVER6 + 0x18000 + client).to_bytes(16, "big")
+            return {3: struct.pack(">IIIHH", 1, 0, 0, 5, 24) + address + bytes(8)}  # IA_NA with an IA Address
+        address4 = (_GIADDR if self.setup.is_relayed else _SERVER) + 0x8000 + client
+        return {c.OPT_REQUESTED_ADDRESS: address4.to_bytes(4, "big")}
+
+    def _turn(self, until: float = math.inf) -> None:
         """Do what one iteration of the daemon's loop does: handle the queued datagrams, then the due timers."""
         if not self._queue:
-            self.now = max(self.now, min(map(self._deadline, range(self.setup.servers))))
+            wakes_at = max(self.now, min(until, *map(self._deadline, range(self.setup.servers))))
+            self.idle_s, self.now = self.idle_s + wakes_at - self.now, wakes_at
         for _ in range(len(self._queue)):
             number, event = self._queue.popleft()
             self.now += MESSAGE_S * (number == 0 and not isinstance(event, e.SwarmReceived))
@@ -154,31 +171,29 @@ class Run:
             self._offered.add(client)
             self._send(client, selection)
 
-    def _send(self, client: int, selection: dict[int, bytes] | None) -> None:
-        """Send a client's first message, or its request with the options that select an offer."""
+    def _send(self, client: int, selection: dict[int, bytes]) -> None:
+        """Send a client's first message, or its request if ``selection`` names a server."""
         for number in range(self.setup.servers):
             event = _message6(client, selection) if self.setup.is_ipv6 else self._message(number, client, selection)
             self._queue.append((number, event))
 
-    def _message(self, number: int, client: int, selection: dict[int, bytes] | None) -> e.Event:
-        options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST if selection else c.DISCOVER,)), **(selection or {})}
+    def _message(self, number: int, client: int, selection: dict[int, bytes]) -> e.Event:
+        options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST if c.OPT_SERVER_ID in selection else c.DISCOVER,)), **selection}
         options[c.OPT_PARAMETER_LIST] = bytes((c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_LEASE_TIME))
         giaddr = _GIADDR if self.setup.is_relayed else 0
         message = Message(xid=client, chaddr=mac(client).ljust(16, b"\0"), giaddr=giaddr, options=options)
         return e.DhcpReceived(_LINK, message.encode(min_size=300), giaddr, _SERVER + number if giaddr else 0xFFFFFFFF)
 
 
-def _message6(client: int, selection: dict[int, bytes] | None) -> e.Event:
+def _message6(client: int, selection: dict[int, bytes]) -> e.Event:
     options = {
         1: b"\0\3\0\1" + mac(client),
         8: bytes(2),
         6: struct.pack(">HH", 23, 82),
         3: struct.pack(">III", 1, 0, 0),
     }
-    data = struct.pack(">I", (clients6.REQUEST if selection else clients6.SOLICIT) << 24 | client)
-    data += b"".join(
-        struct.pack(">HH", code, len(value)) + value for code, value in (options | (selection or {})).items()
-    )
+    data = struct.pack(">I", (clients6.REQUEST if 2 in selection else clients6.SOLICIT) << 24 | client)
+    data += b"".join(struct.pack(">HH", code, len(value)) + value for code, value in (options | selection).items())
     return e.Dhcp6Received(_LINK, data, _LINK_LOCAL + 0x100, clients6.CLIENT_PORT, True, mac(client))
 
 

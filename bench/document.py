@@ -39,8 +39,8 @@ _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _WAITS = (
     (SINGLE, "burst", "the slowest of 200 clients at once"),
-    (RELAYED, "first", "the first client of a relayed subnet"),
-    (IPV6, "first", "the first client of a DHCPv6 subnet"),
+    (RELAYED, "first", "a new server's first client, behind a relay"),
+    (IPV6, "first", "a new server's first DHCPv6 client"),
 )
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
@@ -133,7 +133,20 @@ def _first_clients(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
         return [each.title, *_both(results, each, "first", "slowest_ms")]
 
-    return _table(["a subnet's very first client", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
+    return _table(["the first client after a start", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
+
+
+def _waiting(results: Results) -> str:
+    titles = {
+        "one": "one server", "pair": "a pair", "one-relayed": "one server, relayed", "pair-relayed": "a pair, relayed",
+        "one6": "DHCPv6, one server", "pair6": "DHCPv6, a pair",
+    }  # fmt: skip
+    cases = {
+        "first_ms": "first client", "hint_ms": "asks for an address in an unclaimed block",
+        "burst_ms": "slowest of 200 at once", "ramp_ms": "servers idle during a ramp-up",
+    }  # fmt: skip
+    rows = ([title, *(_median(results, "waiting", name, x) for x in cases)] for name, title in titles.items())
+    return _table(["simulated, ms", *cases.values()], rows)
 
 
 def _conditions(results: Results) -> str:
@@ -300,6 +313,7 @@ SECTIONS: Mapping[str, Callable[[Results], str]] = {
     "renewals": lambda results: _comparisons(results, _DHCP, "renew"),
     "bursts": _bursts,
     "first clients": _first_clients,
+    "waiting": _waiting,
     "variants": _variants,
     "others": _others,
     "dns": lambda results: _comparisons(results, [DNS], "answers"),

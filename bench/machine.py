@@ -52,8 +52,8 @@ def describe(found: Mapping[str, Any]) -> str:
     )
 
 
-def other_cpu_s(proc: Path = Path("/proc")) -> float:
-    """Return the CPU time so far of all other programs, and that which the hypervisor withheld. Call it between jobs.
+def other_cpu_s(proc: Path = Path("/proc")) -> dict[int, float]:
+    """Return the CPU time so far by process, and under 0 that which the hypervisor withheld. Call it between jobs.
 
     Kernel threads are left out, because they write the servers' leases. So are the ended children of this process and
     its ancestors, which inherit the killed servers.
@@ -65,11 +65,11 @@ def other_cpu_s(proc: Path = Path("/proc")) -> float:
     ancestors = [os.getpid()]
     while ancestors[-1] in processes:
         ancestors.append(int(processes[ancestors[-1]][1]))
-    ticks = int((proc / "stat").read_text().split()[8])  # "steal"
+    ticks = {0: int((proc / "stat").read_text().split()[8])}  # "steal"
     for pid, fields in processes.items():  # proc_pid_stat(5), from the state on
         if fields[0] != "Z" and not int(fields[6]) & _KERNEL_THREAD:
-            ticks += sum(map(int, fields[11 : 13 if pid in ancestors else 15]))
-    return ticks / os.sysconf("SC_CLK_TCK")
+            ticks[pid] = sum(map(int, fields[11 : 13 if pid in ancestors else 15]))
+    return {pid: count / os.sysconf("SC_CLK_TCK") for pid, count in ticks.items()}
 
 
 def _sync_ms(directory: Path) -> float | None:

@@ -21,7 +21,7 @@ from bench.network import ROOT
 from bench.rounds import MAX_OTHER_LOAD, MIN_ROUNDS, NAMES, Job, Results, Row, rows, shortcomings
 from bench.servers import compiled_environment, package
 
-JOB_LIMIT_S = 75.0
+JOB_LIMIT_S = 120.0
 MAX_FAILURES = 3  # of one row, which then is not tried again
 
 
@@ -51,10 +51,11 @@ def run_job(job: Job, limit_s: float) -> Any:
 
 def run_with_load(job: Job, limit_s: float) -> Any:
     """Run a job, and add to its result which share of the machine went to other work. Raises :class:`JobError`."""
-    used_s, began = other_cpu_s(), time.monotonic()
+    before_s, began = other_cpu_s(), time.monotonic()
     result = run_job(job, limit_s)
-    share = (other_cpu_s() - used_s) / (time.monotonic() - began) / (os.cpu_count() or 1)
-    return {**result, "other_load": round(max(0.0, share), 3)}
+    used_s = sum(max(0.0, cpu_s - before_s.get(pid, 0.0)) for pid, cpu_s in other_cpu_s().items())
+    share = used_s / (time.monotonic() - began) / (os.cpu_count() or 1)
+    return {**result, "other_load": round(share, 3)}
 
 
 def measure(

@@ -110,12 +110,13 @@ def test_other_load_is_that_of_other_programs_and_the_hypervisor(tmp_path: Path)
     process(top + 1, top, own=100, children=1000)  # such as a build
     process(top + 2, top, own=7777, children=0, state="Z")
     process(top + 3, 0, own=7777, children=0, flags=0x200040)
-    assert other_cpu_s(tmp_path) == 2221 / os.sysconf("SC_CLK_TCK")
+    assert sum(other_cpu_s(tmp_path).values()) == pytest.approx(2221 / os.sysconf("SC_CLK_TCK"))
 
 
 def test_a_result_has_the_share_of_other_work(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "time", SimpleNamespace(monotonic=iter((0.0, 10.0)).__next__))
-    monkeypatch.setattr(run, "other_cpu_s", iter((5.0, 5.0 + 2 * os.cpu_count())).__next__)
+    before, after = {1: 5.0, 2: 900.0}, {1: 5.0 + os.cpu_count(), 3: os.cpu_count()}  # one ends, and one begins
+    monkeypatch.setattr(run, "other_cpu_s", iter((before, after)).__next__)
     monkeypatch.setattr(run, "run_job", lambda job, limit_s: {"per_s": 1})
     assert run.run_with_load(Job("", "", ()), 60.0) == {"per_s": 1, "other_load": 0.2}
 

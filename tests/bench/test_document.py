@@ -74,7 +74,7 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
     assert "| one server in pure Python | 2,000 (2.0 " in page
     assert "Kea is ahead in: * new clients per second (DHCPv6, one server: 0.50 times Kea's rate) * the slowest" in page
-    assert "the first client of a relayed subnet (4 ms against 250 ms)" in page
+    assert "first client, behind a relay (4 ms against 250 ms)" in page
     assert "Other work took at most 2 % of the machine" in page
 
 
