@@ -16,6 +16,10 @@ SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
 BENCH_ARGS ?=
+# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. The Debian package
+# and its tests need all, and a checkout that has once built for all keeps to that.
+NEEDS_ALL := $(filter deb test-all test-slow test-packages,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
+COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
 
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
@@ -62,18 +66,18 @@ build/roots.stamp: tools/debian-root
 	@touch $@
 
 # Wrapper scripts for the Python versions that the packages are compiled for.
-build/pythons.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
-	@packaging/pythons $(CURDIR)/$(BIN)/python build/pythons
+build/pythons-own.stamp build/pythons-all.stamp: build/pythons-%.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
+	@packaging/pythons $(CURDIR)/$(BIN)/python build/pythons $*
 	@touch $@
 
 # conda-forge's Python is the newest, and lacks some wrappers of system calls. Without micromamba, Debian 13's is used.
-build/newest-python: | build/pythons.stamp
+build/newest-python: | build/pythons-all.stamp
 	@if command -v micromamba >/dev/null; then \
 		micromamba create --quiet --yes --root-prefix $(CURDIR)/build/conda --name newest -c conda-forge 'python>=3.14' && \
 		ln -sf conda/envs/newest/bin/python3 $@; \
 	else ln -sf pythons/python3.13 $@; fi
 
-build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons.stamp $(SOURCES) | pages
+build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(COMPILE_FOR).stamp $(SOURCES) | pages
 	@tools/need cc=gcc
 	@rm -f dist/*.whl
 	@PATH=$(CURDIR)/$(BIN):$$PATH packaging/wheels build/pythons dist

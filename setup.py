@@ -1,20 +1,21 @@
-"""Build ddhcp, compiling the packet path to C extensions with mypyc.
+"""Build ddhcp: as pure Python, or on request with the packet path compiled to C extensions by mypyc.
 
 The Python sources are always included, so the package also runs on a Python for which it was not compiled.
-DDHCP_COMPILE selects the build: "0" pure Python; "1" compile or fail; "simulator" compile the simulator too. If it is
-unset, the build compiles where possible and falls back to pure Python.
+DDHCP_COMPILE selects the build: unset or "0" pure Python; "1" compiled; "simulator" with the simulator compiled too.
 """
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
-import platform
 import re
 import shlex
 import shutil
 import sys
 import sysconfig
+import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from importlib.util import find_spec
 from pathlib import Path
@@ -44,10 +45,9 @@ MODULES = {
 }
 SIMULATOR = {"sim": "classic clock disk engine host machine network observer"}
 
-BUILD_MODE = os.environ.get("DDHCP_COMPILE", "")
-BUILD_MODES = ("", "0", "1", "simulator")
-FAST_ARCHITECTURES = ("x86_64", "aarch64")  # others are slow, or have no compiled mypy
-FALLBACK_NOTICE = "ddhcp is built as pure Python, which takes twice the CPU time: {}"
+BUILD_MODE = os.environ.get("DDHCP_COMPILE") or "0"
+BUILD_MODES = ("0", "1", "simulator")
+PROGRESS_STEPS = 20
 # Hidden symbols let internal calls bypass the PLT, and -fno-plt those into Python. Warnings about generated C are of no
 # use. -O1 suffices: -O2 with LTO saves only 2 % of the daemon's CPU time, and takes half as long again to compile.
 C_FLAGS = ["-fvisibility=hidden", "-fno-plt", "-w"]
@@ -70,8 +70,6 @@ def _paths(modules: dict[str, str]) -> set[Path]:
 
 def missing_prerequisite() -> str:
     """Return the reason why this host cannot compile the package, or ""."""
-    if platform.machine() not in FAST_ARCHITECTURES:
-        return f"compiling takes long on {platform.machine()}"
     compiler = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")[0]
     if shutil.which(compiler) is None:
         return f"there is no C compiler ({compiler})"
@@ -81,14 +79,22 @@ def missing_prerequisite() -> str:
 
 @functools.cache
 def should_compile() -> bool:
-    """Decide from DDHCP_COMPILE and the host whether to compile the package."""
+    """Decide from DDHCP_COMPILE whether to compile the package, and exit if this host cannot."""
     if BUILD_MODE not in BUILD_MODES:
-        sys.exit(f"DDHCP_COMPILE is {BUILD_MODE!r}; it may be {', '.join(BUILD_MODES[1:])}, or unset")
-    if BUILD_MODE:
-        return BUILD_MODE != "0"
-    if reason := missing_prerequisite():
-        print(FALLBACK_NOTICE.format(reason), file=sys.stderr)
-    return not reason
+        sys.exit(f"DDHCP_COMPILE is {BUILD_MODE!r}; it may be {', '.join(BUILD_MODES)}, or unset")
+    if BUILD_MODE != "0" and (reason := missing_prerequisite()):
+        sys.exit(f"ddhcp cannot be compiled: {reason}. Install it, or unset DDHCP_COMPILE for pure Python.")
+    return BUILD_MODE != "0"
+
+
+def tell(text: str) -> None:
+    """Show a line of progress. pip hides a build's output, so a build in the foreground writes to the terminal."""
+    line = f"ddhcp: {text}"
+    with contextlib.suppress(OSError), open("/dev/tty", "w") as terminal:
+        if os.tcgetpgrp(terminal.fileno()) == os.getpgrp():
+            print(f"\r\033[K{line}", file=terminal)  # in place of the installer's spinner
+            return
+    print(line, file=sys.stderr, flush=True)
 
 
 def mypy_requirement() -> str:
@@ -96,6 +102,23 @@ def mypy_requirement() -> str:
     found = re.search(r"^mypy==[\w.]+", Path("requirements-dev.lock").read_text(), re.MULTILINE)
     assert found is not None
     return found[0]
+
+
+class Progress:
+    """Reports the share of the C sources that is compiled, by their size."""
+
+    def __init__(self, sources: list[str]) -> None:
+        self._total, self._done = sum(map(os.path.getsize, sources)), 0
+        self._began = time.monotonic()
+        self._lock = threading.Lock()
+        tell(f"compiling {len(sources)} C files, which takes several minutes")
+
+    def note_done(self, source: str) -> None:
+        with self._lock:
+            step = PROGRESS_STEPS * self._done // self._total
+            self._done += os.path.getsize(source)
+            if PROGRESS_STEPS * self._done // self._total > step:
+                tell(f"compiled {100 * self._done // self._total} % in {time.monotonic() - self._began:.0f} s")
 
 
 class MypycDistribution(Distribution):
@@ -111,24 +134,17 @@ class MypycBuild(build_ext):
     def run(self) -> None:
         if self.editable_mode:
             return  # extensions would hide edits to the sources
-        try:
-            self.distribution.ext_modules = self._translate()
-            directories = self.build_lib, self.build_temp
-            self.reinitialize_command(self)  # it was set up for a package without extensions
-            self.build_lib, self.build_temp = directories
-            self.ensure_finalized()
-            super().run()
-        except (Exception, SystemExit) as error:
-            if BUILD_MODE:
-                raise
-            print(FALLBACK_NOTICE.format(f"compiling failed: {error}"), file=sys.stderr)
-            for extension in self.distribution.ext_modules or []:
-                Path(self.get_ext_fullpath(extension.name)).unlink(missing_ok=True)
-            self.extensions = []
+        self.distribution.ext_modules = self._translate()
+        directories = self.build_lib, self.build_temp
+        self.reinitialize_command(self)  # it was set up for a package without extensions
+        self.build_lib, self.build_temp = directories
+        self.ensure_finalized()
+        super().run()
 
     def _translate(self) -> list[Extension]:
         from mypyc.build import mypycify
 
+        tell(f"translating {len(compiled_paths())} modules to C for Python {sysconfig.get_python_version()}")
         os.makedirs(self.build_temp, exist_ok=True)
         # Uncompiled modules may import libraries that are absent at build time.
         options = ["--config-file", "", "--follow-imports", "silent"]
@@ -144,14 +160,16 @@ class MypycBuild(build_ext):
     def build_extensions(self) -> None:
         self.parallel = len(os.sched_getaffinity(0))
         compile_serially = self.compiler.compile
+        progress = Progress([source for extension in self.extensions for source in extension.sources])
+
+        def compile_one(source: str, **options: object) -> list[str]:
+            made: list[str] = compile_serially([source], **options)
+            progress.note_done(source)
+            return made
 
         def compile_in_parallel(sources: list[str], **options: object) -> list[str]:
             with ThreadPoolExecutor(self.parallel) as pool:
-                return [
-                    made
-                    for one in pool.map(lambda source: compile_serially([source], **options), sources)
-                    for made in one
-                ]
+                return [made for one in pool.map(functools.partial(compile_one, **options), sources) for made in one]
 
         self.compiler.compile = compile_in_parallel
         super().build_extensions()

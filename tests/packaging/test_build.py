@@ -16,19 +16,27 @@ ROOT = Path(__file__).resolve().parents[2]
 SOURCES = ("setup.py", "pyproject.toml", "README.md", "requirements-dev.lock")
 
 
-@pytest.mark.parametrize("compiler", ["/there/is/none", "false"], ids=["none", "broken"])
-def test_build_falls_back_to_pure_python_with_a_notice(compiler: str, tmp_path: Path) -> None:
+def install(tmp_path: Path, **variables: str) -> subprocess.CompletedProcess[str]:
     checkout, target = tmp_path / "checkout", tmp_path / "target"
     shutil.copytree(ROOT / "src", checkout / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
     for name in SOURCES:
         shutil.copy(ROOT / name, checkout)
-    environment = {key: value for key, value in os.environ.items() if key != "DDHCP_COMPILE"} | {"CC": compiler}
-    built = subprocess.run(
-        [sys.executable, "-m", "pip", "install", "-v", "--no-deps", "--no-build-isolation", "-t", target, checkout],
+    environment = {key: value for key, value in os.environ.items() if key != "DDHCP_COMPILE"} | variables
+    return subprocess.run(
+        [sys.executable, "-m", "pip", "install", "--no-deps", "--no-build-isolation", "-t", target, checkout],
         env=environment, capture_output=True, text=True, check=False,
     )  # fmt: skip
+
+
+def test_the_default_build_is_pure_python(tmp_path: Path) -> None:
+    built = install(tmp_path, CC="false")
     assert built.returncode == 0, built.stderr
-    assert "ddhcp is built as pure Python" in built.stdout + built.stderr
     command = [sys.executable, "-m", "ddhcp.daemon.main", "--version"]
-    version = subprocess.run(command, env=environment | {"PYTHONPATH": str(target)}, capture_output=True, text=True)
-    assert version.stdout.endswith("(pure Python)\n")
+    environment = os.environ | {"PYTHONPATH": str(tmp_path / "target")}
+    assert subprocess.check_output(command, env=environment, text=True).endswith("(pure Python)\n")
+
+
+def test_compiling_without_a_compiler_fails_at_once_with_the_cure(tmp_path: Path) -> None:
+    built = install(tmp_path, CC="/there/is/none", DDHCP_COMPILE="1")
+    assert built.returncode != 0
+    assert "there is no C compiler (/there/is/none). Install it, or unset DDHCP_COMPILE" in built.stderr
