@@ -251,7 +251,7 @@ def test_purity_violations_are_found(text: str, tmp_path: Path, monkeypatch: pyt
 def test_compiled_packages_use_no_slice_objects() -> None:
     """mypyc compiles indexing bytes with a slice object, but the code raises at runtime."""
     packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "dhcp6", "swarm", "store", "daemon")]
-    paths = [path for package in packages for path in package.rglob("*.py")]
+    paths = [path for package in packages for path in package.rglob("*.py") if "slice" in path.read_text()]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]
     assert [path for path, node in calls if isinstance(node, ast.Name) and node.id == "slice"] == []
 
