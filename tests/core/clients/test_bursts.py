@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
@@ -10,23 +11,29 @@ from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.clients.conflicts.probe_sender import BATCH
-from ddhcp.core.clients.conflicts.probed_addresses import MIN_STOCK, REPROBE_S
-from ddhcp.core.policy import DEFAULT_PROBE_TIMEOUT_S, Network, Policy, Subnet
+from ddhcp.core.clients.conflicts.probed_addresses import MIN_STOCK, PROBES_PER_CLIENT, REPROBE_S
+from ddhcp.core.policy import DEFAULT_PROBE_TIMEOUT_S, Network, Policy, Probe, Subnet
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.virtual_lan import FIRST_SERVER, VirtualLan, mac
 
 PREFIX = 0x0A000000
+RELAYED = 0x0A630000
 STEP_S = 0.01
 
 
 class Site(VirtualLan):
     """Servers whose probes take their full time, and clients that never retransmit."""
 
-    def __init__(self, servers=1, prefix_len=16, *, is_mesh=False, is_subnet=False):
+    def __init__(self, servers=1, prefix_len=16, *, is_mesh=False, is_subnet=False, is_relayed=False, **conflicts):
         self.prefix_len, self.is_mesh = prefix_len, is_mesh
         self.probes, self.came_at, self.waited_s, self.offers = [], {}, {}, {}
-        policy = Policy(subnets=(Subnet(Network(PREFIX, prefix_len)),) if is_subnet else ())
+        self.giaddr, self.in_use = RELAYED + 1 if is_relayed else 0, set()
+        subnets = (Subnet(Network(PREFIX, prefix_len)),) if is_subnet or is_relayed else ()
+        policy = Policy(
+            subnets=subnets + (Subnet(Network(RELAYED, 24), relays=(Network(RELAYED + 1, 32),)),) * is_relayed
+        )
+        policy = replace(policy, conflicts=replace(policy.conflicts, **conflicts))
         super().__init__(servers, pool=Pool(PREFIX, prefix_len, 32), policy=policy)
 
     def client_link(self, number):
@@ -37,19 +44,23 @@ class Site(VirtualLan):
     def _perform(self, number, effect):
         if isinstance(effect, f.ProbeAddress):
             self.probes.append((effect.address, self.now))
+            if effect.address in self.in_use:
+                self.feed(number, e.AddressProbed(effect.link, effect.address, True, mac(7777)))
         else:
             super()._perform(number, effect)
 
     def _broadcast(self, kind, client, options):
         message = Message(xid=client, chaddr=mac(client).ljust(16, b"\0"), options={53: bytes((kind,)), **options})
+        message.giaddr = self.giaddr
         for number in range(1 if self.is_mesh else len(self.nodes)):
-            self.feed(number, e.DhcpReceived("client0", message.encode(), 0, 0xFFFFFFFF))
+            to = FIRST_SERVER + number if self.giaddr else 0xFFFFFFFF
+            self.feed(number, e.DhcpReceived("client0", message.encode(), self.giaddr, to))
 
-    def serve(self, count, per_step, seconds):
+    def serve(self, count, per_step, seconds, hint=0):
         for _ in range(round(seconds / STEP_S)):
             for client in range(len(self.came_at) + 1, min(count, len(self.came_at) + per_step) + 1):
                 self.came_at[client] = self.now
-                self._broadcast(c.DISCOVER, client, {})
+                self._broadcast(c.DISCOVER, client, {50: hint.to_bytes(4, "big")} if hint else {})
             self.run_for(STEP_S)
             while self.answers:
                 answer = self.answers.pop(0)
@@ -60,17 +71,75 @@ class Site(VirtualLan):
                     self._broadcast(c.REQUEST, client, {50: reply.yiaddr.to_bytes(4, "big"), 54: reply.options[54]})
         assert len({self.offers[client].message.yiaddr for client in self.waited_s}) == count
 
+    def settled(self):
+        """Have a lone server look for others, which it does when it hears its first client."""
+        self._broadcast(c.RELEASE, 9999, {})
+        self.run_for(1)
+        return self
+
+    def assert_offers_were_probed(self):
+        probed_at = dict(reversed(self.probes))
+        assert all(probed_at[x.message.yiaddr] + DEFAULT_PROBE_TIMEOUT_S <= x.at for x in self.offers.values())
+
     def blocks(self):
         return len(self.nodes[0].own_blocks(self.now))
 
 
 @pytest.mark.parametrize("is_subnet", [False, True])
 @pytest.mark.parametrize("servers", [1, 2])
-def test_200_clients_at_once_are_bound_within_half_a_second_to_probed_addresses(servers, is_subnet):
-    site = Site(servers, is_subnet=is_subnet)
-    site.serve(200, 200, 0.5)
-    probed_at = dict(reversed(site.probes))
-    assert all(probed_at[offer.message.yiaddr] + DEFAULT_PROBE_TIMEOUT_S <= offer.at for offer in site.offers.values())
+def test_200_clients_at_once_are_bound_after_little_more_than_one_probe(servers, is_subnet):
+    site = Site(servers, is_subnet=is_subnet).settled()
+    site.serve(200, 200, 0.25)
+    assert len(site.probes) <= MIN_STOCK * servers + PROBES_PER_CLIENT * 200
+    site.assert_offers_were_probed()
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_the_first_client_of_a_relayed_subnet_waits_for_claim_and_probe_at_once(servers):
+    site = Site(servers, is_relayed=True).settled()
+    site.probes.clear()
+    site.serve(1, 1, 0.25)
+    site.assert_offers_were_probed()
+    assert len(site.probes) <= PROBES_PER_CLIENT
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("hint", [PREFIX + 0x8001, RELAYED + 100], ids=["attached", "relayed"])
+def test_a_requested_address_is_probed_while_its_block_is_claimed(servers, hint):
+    site = Site(servers, is_relayed=hint > RELAYED).settled()
+    site.run_for(site.nodes[0].config.block_timeout_s)
+    site.serve(1, 1, 0.25, hint)
+    site.assert_offers_were_probed()
+    assert site.offers[1].message.yiaddr == hint
+
+
+def test_one_client_does_not_hasten_a_claim_while_a_classic_owner_could_be_unknown():
+    site = Site().settled()
+    site.serve(1, 1, 2, PREFIX + 0x8001)
+    assert site.waited_s[1] >= 1.5 - STEP_S
+
+
+def test_an_address_that_answers_during_the_claim_is_not_offered():
+    site = Site(is_relayed=True).settled()
+    site.in_use = {RELAYED + number for number in range(256) if number % 32 < 4}
+    site.serve(10, 10, 2)
+    site.assert_offers_were_probed()
+    assert site.in_use & {address for address, _ in site.probes}
+    assert site.in_use.isdisjoint(offer.message.yiaddr for offer in site.offers.values())
+
+
+def test_probes_during_a_claim_keep_to_the_configured_rate():
+    site = Site(is_relayed=True, probes_per_s=10).settled()
+    site.serve(20, 20, 5)
+    times = [at for _, at in site.probes]
+    assert all(later - at >= 1 - 1e-6 for at, later in zip(times, times[10:], strict=False))
+
+
+@pytest.mark.parametrize("probe", [Probe.NEVER, Probe.REUSED])
+def test_no_address_is_probed_during_a_claim_unless_new_ones_are_probed(probe):
+    site = Site(is_relayed=True, probe=probe).settled()
+    site.serve(1, 1, 0.15)
+    assert site.probes == []
 
 
 @pytest.mark.parametrize("is_subnet", [False, True])

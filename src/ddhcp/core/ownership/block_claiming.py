@@ -24,7 +24,7 @@ from ..state.limits import remember
 from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
-from .multicast_claims import INQUIRIES, LAN_BURST_GAP_S, SOON_GAP_S, UNSPACED_GAP_S, URGENT_GAP_S
+from .multicast_claims import INQUIRIES, LAN_GAP_S, SOON_GAP_S, UNSPACED_GAP_S, URGENT_GAP_S
 from .spare_addresses import MAX_CLAIMING, SpareAddresses
 
 CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
@@ -93,7 +93,7 @@ class BlockClaimer(Component):
 
     def hurry(self, now: float) -> None:
         """Speed up the pending claims of free blocks, because a client waits for one."""
-        self._expedite(SOON_GAP_S, now)
+        self._expedite(now, is_burst=False)
 
     def ensure_supply(self, now: float, scope: ScopeNumber = HOME_SCOPE) -> None:
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
@@ -113,12 +113,10 @@ class BlockClaimer(Component):
             elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
                 self._is_pool_full = True
                 self._log_full(waiting)
-        if wanted or now >= self._expedited_at + LAN_BURST_GAP_S:
-            # Between partners, shares and consent prevent double claims; the inquiries only back them up.
-            if supply.is_lan_burst(now) and self._context.assumes_partition:
-                self._expedite(LAN_BURST_GAP_S, now)
-            elif waiting:
-                self._expedite(SOON_GAP_S, now)
+        if wanted or now >= self._expedited_at + LAN_GAP_S:
+            is_burst = supply.is_lan_burst(now) and self._context.assumes_partition
+            if is_burst or waiting:
+                self._expedite(now, is_burst=is_burst)
         if supply.retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, supply.retry_at)
 
@@ -197,10 +195,16 @@ class BlockClaimer(Component):
     def _has_listened(self, now: float) -> bool:
         return now - self._context.link_up_at >= LISTENED_S
 
-    def _expedite(self, gap_s: float, now: float) -> None:
+    def _expedite(self, now: float, *, is_burst: bool) -> None:
         """Speed up the pending claims of free blocks by shortening the interval between their inquiries."""
-        self._expedited_at = now
+        context, self._expedited_at = self._context, now
+        # Between partners, shares and consent prevent double claims; the inquiries only back them up.
+        is_lan = self.supply.is_lan() and context.assumes_partition
+        # A classic node stays unknown until its next announcement, but has blocks only in the home prefix.
+        knows_all_owners = now >= context.link_up_at + context.config.block_timeout_s
         for block in self._table.claiming.values():
+            is_quick = is_lan and (is_burst or knows_all_owners or not context.pool.is_home(block.index))
+            gap_s = LAN_GAP_S if is_quick else SOON_GAP_S
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
                 self.claims.expedite(block, gap_s, now)
 

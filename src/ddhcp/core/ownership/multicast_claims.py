@@ -17,7 +17,7 @@ INQUIRIES: Final = 3  # any other node that owns or wants the block has three ch
 # Intervals between inquiries that are shorter than a third of the tentative timeout.
 SOON_GAP_S: Final = 0.5  # for a free block that is needed soon, at a node that has listened for a while
 URGENT_GAP_S: Final = 0.15  # for a block whose client waits; it retransmits after 2 s or more
-LAN_BURST_GAP_S: Final = 0.04  # for a free block during a burst, at a node without peers other than its partners
+LAN_GAP_S: Final = 0.04  # for a free block that clients need now, at a node without peers other than its partners
 UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
 
 

@@ -14,6 +14,7 @@ MAX_CLAIMING: Final = 255  # blocks inquired at a time for new clients: as many 
 FORECAST_SHARE: Final = 1 / 8  # the fraction of a scope (at least one block) that is claimed for forecast demand
 SECONDS_PER_MINUTE: Final = 60.0
 BATCH_S: Final = 0.05  # between two rounds of claims; clients that come within it share the inquiries
+LAN_BATCH_S: Final = 0.01  # the same while clients wait on a LAN, where multicasts are cheap
 RESCAN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
 BACKOFF_RESET_S: Final = 600.0  # without a failure, after which the back-off starts over
 MAX_WAIT_S: Final = 60.0  # the longest back-off
@@ -37,16 +38,19 @@ class SpareAddresses(Component):
         self._tokens_at = -math.inf
         self._failures = 0
         self._failed_at = -math.inf
+        self._round_at = -math.inf  # of the latest round of claims
         self._not_before = -math.inf
         self._spares_not_before = -math.inf
         self.retry_at = math.inf
 
-    def is_lan_burst(self, now: float) -> bool:
-        """Return whether clients arrive in a burst at a node whose only peers, if any, are its reachable partners."""
+    def is_lan(self) -> bool:
+        """Return whether this node's only peers, if any, are its reachable partners."""
         peers = self._peers
-        if not self._burst.expected(now) or len(peers) != len(peers.partners):
-            return False
-        return not any(peer.is_unreachable for peer in peers.partners.values())
+        return len(peers) == len(peers.partners) and not any(peer.is_unreachable for peer in peers.partners.values())
+
+    def is_lan_burst(self, now: float) -> bool:
+        """Return whether clients arrive in a burst at a node on a LAN."""
+        return self._burst.expected(now) > 0 and self.is_lan()
 
     def needed(self, waiting: int, now: float) -> int:
         """Return how many free addresses this node should have while ``waiting`` clients have none."""
@@ -78,7 +82,7 @@ class SpareAddresses(Component):
         if wanted > 0 and room > 0:
             return min(wanted, room, self._claims_allowed(now))
         if self._burst.expected(now):
-            self._not_before = now + BATCH_S  # counting the claims for every client would be slow
+            self._round_at = now  # counting the claims for every client would be slow
         return 0
 
     def _in_progress(self, waiting: int, now: float) -> int:
@@ -101,14 +105,16 @@ class SpareAddresses(Component):
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
         """Record how many of the wanted block claims have begun, and back off if they are too few."""
         self._tokens -= blocks
-        self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else RESCAN_AFTER_S))
+        self._round_at = now
         if blocks < wanted:
+            self._not_before = now + RESCAN_AFTER_S
             if not waiting and now >= self._spares_not_before:
                 self.note_failed_claim(now)
             self.retry_at = self._next_try_at(waiting)
 
     def _next_try_at(self, waiting: int) -> float:
-        return self._not_before if waiting else max(self._not_before, self._spares_not_before)
+        at = max(self._not_before, self._round_at + (LAN_BATCH_S if waiting and self.is_lan() else BATCH_S))
+        return at if waiting else max(at, self._spares_not_before)
 
     def note_failed_claim(self, now: float) -> None:
         """Back off exponentially after a failed or lost block claim. Claims for waiting clients are exempt."""

@@ -114,3 +114,4 @@ class Allocator(Component):
         """Probe a scope's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(scope, now)
         self._claimer.ensure_supply(now, scope)
+        self._conflicts.probe_for_waiting(scope, now)

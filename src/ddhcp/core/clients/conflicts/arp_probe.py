@@ -122,10 +122,12 @@ class ArpProbes(Component):
         pending.then[client] = then
 
     def probe_ahead(
-        self, address: Address, scope: ScopeNumber, now: float, listener: ProbeListener, *, is_idle: bool
+        self, address: Address, scope: ScopeNumber, now: float, listener: ProbeListener | None, *, is_idle: bool
     ) -> None:
         """Probe an address for which no client waits. ``is_idle``: no client caused this."""
-        (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).listener = listener
+        pending = self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)
+        if listener is not None:
+            pending.listener = listener
 
     def can_recheck(self, scope: ScopeNumber) -> bool:
         """Return whether an address can be asked for while it is offered, without alarming its client."""

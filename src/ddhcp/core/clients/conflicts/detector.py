@@ -167,6 +167,15 @@ class ConflictDetector(Component):
         """Probe free addresses of a scope for conflicts in advance, if few probed ones are left."""
         self._probed.fill(scope, now)
 
+    def probe_for_waiting(self, scope: ScopeNumber, now: float) -> None:
+        """Probe addresses of the blocks that are being claimed for a scope's waiting clients."""
+        self._probed.early.probe_for_waiting(scope, now)
+
+    def probe_requested(self, exchange: Exchange, address: Address, now: float) -> None:
+        """Probe the address that a client asks for, while the client waits for the claim of its block."""
+        if self._probes.can_probe_offer(exchange, address):
+            self._probed.early.probe_requested(address, exchange.policy.scope, now)
+
     def probe_all_ahead(self, now: float) -> None:
         """Probe free addresses in advance on all client links."""
         for scope in self._probes.links:

@@ -17,6 +17,7 @@ from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes, ProbeListener
+from .early_probes import EarlyProbes
 from .probe_sender import ANSWER_WINDOW_S, BATCH
 
 MIN_STOCK: Final = 8  # probed addresses per scope, unless more spares are configured
@@ -56,6 +57,7 @@ class ProbedAddresses(Component):
 
     def __init__(self, state: State, arp_probes: ArpProbes, termination: Termination) -> None:
         super().__init__(state)
+        self.early = EarlyProbes(state, arp_probes)
         self._arp_probes = arp_probes
         self._termination = termination
         self._stocks: dict[ScopeNumber, _Stock] = {}
@@ -66,6 +68,7 @@ class ProbedAddresses(Component):
 
     def configure(self) -> None:
         """Discard the pre-probed addresses, because the address ranges or the conflict policy may have changed."""
+        self.early.configure()
         self._stocks.clear()
         self._short.clear()
         self._next_batch, self._expiries = Timers(), Timers()
@@ -89,6 +92,10 @@ class ProbedAddresses(Component):
         stock.burst.add(1, now)
         stock.credit = min(MAX_BURST, PROBES_PER_CLIENT + (stock.credit if now <= stock.credit_until else 0))
         stock.credit_until = now + CREDIT_S
+        early = self.early.take(scope)
+        if early is not None:
+            stock.credit -= 1
+            return early
         ready = stock.ready
         while ready:
             address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= MIN_STOCK else next(iter(ready))
@@ -132,6 +139,8 @@ class ProbedAddresses(Component):
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
         count = min(min(BATCH, stock.credit), wanted - len(stock))
         if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
+            return
+        if self.early.has_addresses(scope):  # the stock would choose the same ones
             return
         probes = self._arp_probes
         if not probes.can_probe_scope(scope) and not probes.can_ping_scope(scope):
@@ -215,10 +224,12 @@ class ProbedAddresses(Component):
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next probe free addresses in advance, infinity if never."""
-        return min(min(self._expiries.next_at(), self._next_batch.next_at()), self._next_top_up_at())
+        batch_at = min(self._next_batch.next_at(), self.early.deadline())
+        return min(min(self._expiries.next_at(), batch_at), self._next_top_up_at())
 
     def run(self, now: float) -> None:
         """Send the due conflict probes, and replace addresses whose probe result is stale."""
+        self.early.run(now)
         while (scope := self._next_batch.pop(now)) is not None:
             self.fill(scope, now)
         while (scope := self._expiries.pop(now)) is not None:

@@ -65,6 +65,7 @@ class DiscoverHandler(Component):
             return
         if hint and lease is None and self._wishes.await_claim(exchange, hint, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "claiming", hint)
+            self._conflicts.probe_requested(exchange, hint, now)
             return
         if not has_local_lease and self._lookup.find_lease(exchange, exchange.policy.scope, now):
             requested = exchange.requested or NO_ADDRESS

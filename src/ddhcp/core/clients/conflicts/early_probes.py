@@ -1,0 +1,97 @@
+"""Probe addresses while their block is being claimed, so that a client waits for both at once.
+
+A result is only cached. The offer judges it like that of any probe, once the block is this node's.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterator
+
+from ....primitives.identifiers import Address, ScopeNumber
+from ...ownership.multicast_claims import LAN_GAP_S
+from ...policy import Probe
+from ...state.component import Component, State
+from ...state.timers import Timers
+from .arp_probe import ArpProbes
+from .probe_sender import BATCH_GAP_S
+
+
+class EarlyProbes(Component):
+    """Sends one probe for each client that waits for a quick claim. It replaces the one that would follow the claim."""
+
+    def __init__(self, state: State, probes: ArpProbes) -> None:
+        super().__init__(state)
+        self._probes = probes
+        self._probed: dict[ScopeNumber, OrderedDict[Address, None]] = {}  # not yet taken, in the order of their claims
+        self._checks: Timers[ScopeNumber] = Timers()
+
+    def configure(self) -> None:
+        """Forget the probed addresses, because the address ranges or the conflict policy may have changed."""
+        self._probed.clear()
+        self._checks = Timers()
+
+    def _may_probe(self, scope: ScopeNumber) -> bool:
+        """Return whether a scope's new addresses are probed, and in a form that cannot alarm another node's client."""
+        probes = self._probes
+        is_harmless = probes.can_ping_scope(scope) or (probes.can_probe_scope(scope) and probes.can_recheck(scope))
+        return is_harmless and self._context.config.policy.conflicts.probe is Probe.ALWAYS
+
+    def probe_requested(self, address: Address, scope: ScopeNumber, now: float) -> None:
+        """Probe the address that a client asks for, while the client waits for its block."""
+        if self._may_probe(scope) and self._probes.sender.room(now) and self._probes.responder(address, now) is None:
+            self._probes.probe_ahead(address, scope, now, None, is_idle=False)
+
+    def probe_for_waiting(self, scope: ScopeNumber, now: float) -> None:
+        """Probe addresses for the clients that wait in a scope, now or with the next batch."""
+        if self._demand.total and self._table.claiming and scope not in self._checks and self._may_probe(scope):
+            self._check(scope, now)
+
+    def has_addresses(self, scope: ScopeNumber) -> bool:
+        """Return whether any of a scope's addresses that were probed early has yet to be taken."""
+        return bool(self._probed.get(scope))
+
+    def take(self, scope: ScopeNumber) -> Address | None:
+        """Return an address whose probe began during its claim, if that claim has succeeded."""
+        probed = self._probed.get(scope)
+        while probed:
+            address = next(iter(probed))
+            if self._context.pool.index_of(address) in self._table.claiming:
+                break
+            del probed[address]
+            if self._leases.is_free(address):
+                return address
+        return None
+
+    def _coming(self, scope: ScopeNumber) -> Iterator[Address]:
+        """Yield a scope's addresses in the blocks that this node is about to own."""
+        plan = self._leases.plan
+        for block in self._table.claiming.values():
+            if block.was_free and block.inquiry_gap_s <= LAN_GAP_S and plan.is_useful(block.index, scope):
+                for address in plan.dynamic_addresses(block.index):
+                    if plan.scope_at(address) == scope and not self._leases.is_reserved(address):
+                        yield address
+
+    def _check(self, scope: ScopeNumber, now: float) -> None:
+        waiting, claiming, pool = self._demand.in_scope(scope), self._table.claiming, self._context.pool
+        probed = self._probed[scope] = OrderedDict(
+            (x, None) for x in self._probed.get(scope, ()) if pool.index_of(x) in claiming or self._leases.is_free(x)
+        )
+        for address in self._coming(scope):
+            if len(probed) >= waiting or not self._may_probe(scope):
+                return
+            self._checks.set(scope, now + BATCH_GAP_S)  # more room, or a later round of claims
+            if not self._probes.sender.room(now):
+                return
+            if address not in probed:
+                probed[address] = None
+                self._probes.probe_ahead(address, scope, now, None, is_idle=False)
+
+    def deadline(self) -> float:
+        """Return when to look for more addresses to probe, infinity if never."""
+        return self._checks.next_at()
+
+    def run(self, now: float) -> None:
+        """Probe for the clients that have begun to wait."""
+        while (scope := self._checks.pop(now)) is not None:
+            self._check(scope, now)
