@@ -21,6 +21,9 @@ HARD = [
     ("one-link", "stop1 reserve reserve start1"),
     ("one-link", "crash1 clone1 start-blocked1"),
     ("one-link", "crash1 time"),
+    ("one-link", "stop0 cut-lan clone0 start0"),
+    ("cable", "stop0 retire@1 cut-sync start-blocked0"),
+    ("one-link", "stop-all time start0 crash0"),
     ("one-link", "stop-all time start-behind0"),
 ]
 

@@ -124,6 +124,7 @@ class Node:
         elif event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
             if isinstance(event, e.DhcpReceived):
+                components.detector.answer_retired(event.data, Address(event.source))
                 components.strangers.on_beacon(event, now)
             components.absences.review(now)
         elif components.first_contact.admits_client(now):

@@ -69,6 +69,15 @@ def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(l
     assert fills_the_range(lan, 0)
 
 
+def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
+    lan.arrive(10)
+    lan.stop(a)
+    address = max(set(range(POOL.prefix + 1, POOL.prefix + SIZE)) - set(lan.held.values()))
+    lan.edit(Policy(reservations=(Reservation((mac(900),), address=address),)), at=1 - a)
+    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    assert (lan.boot(900), lan.held[900]) == (LONG_S, address)
+
+
 @pytest.mark.parametrize("ending", ["return", "retire"])
 def test_a_longer_lease_time_applies_once_the_partner_is_back_or_retired(lan, a, ending):
     staying = lan.arrive(10)

@@ -27,6 +27,7 @@ TOGETHER: Final = 0
 AFTER_STOP: Final = 1
 AFTER_DECLARATION: Final = 2
 WITH_NEW_LEASES: Final = 3  # and it has bound addresses since they parted
+AFTER_RETIREMENT: Final = 4  # and it has removed the partner
 
 
 class Reuse(enum.Enum):
@@ -238,7 +239,7 @@ class Partners(Component):
     def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
         """Infer which lease time the partners know: no stored lease is longer than that."""
         plan = self._leases.plan
-        longest_s = max((row.term_s for row in leases if plan.reservation(row.address) is None), default=0)
+        longest_s = max((row.term_s for row in leases if plan.is_in_ranges(row.address)), default=0)
         for peer in self._peers.partners.values():
             peer.known_term_s = longest_s
 

@@ -90,6 +90,8 @@ class OwnIdentity(Component):
             self._follow_address(now)
         elif has_changed:
             context.effects.append(self._data_loss.row())
+        if transport.has_moved and self._peers.partners:
+            self._check_at = now + context.config.heartbeat_s
         context.internal_events.append(IdentitySettled(may_be_clone))
 
     def on_peer_started(self, peer: Peer, now: float) -> None:
@@ -146,10 +148,18 @@ class OwnIdentity(Component):
         """Ask all nodes whether this node's identity is in use."""
         if now < self._check_at:
             return
-        if not self._checks_left:
+        if not self._context.transport.is_checking:
+            # Silence proves nothing: the original may be beyond a partition, where it looks for the same partners.
+            self._check_at = now + self._context.config.heartbeat_s
+            if all(peer.is_unreachable for peer in self._peers.partners.values()) and self._peers.partners:
+                self._ask_all(now)
+        elif self._checks_left:
+            self._checks_left, self._check_at = self._checks_left - 1, now + CHECK_GAP_S
+            self._ask_all(now)
+        else:
             self._settle(now, has_changed=True, may_be_clone=True)
-            return
-        self._checks_left, self._check_at = self._checks_left - 1, now + CHECK_GAP_S
+
+    def _ask_all(self, now: float) -> None:
         data = self._encode(self._check(now))
         self._context.effects.append(SendMulticast(data, for_ddhcp=True))
         self._context.effects += [SendUnicast(data, locator) for locator in self._context.transport.destinations()]

@@ -13,7 +13,7 @@ from typing import Final
 from ...dhcp.constants import SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import ServedLink
-from ..authority.partners import Partners
+from ..authority.partners import AFTER_RETIREMENT, Partners
 from ..authority.standing import Standing
 from ..compat.capabilities import joins_replica_sets, takes_handovers
 from ..effects import SendDhcp, SendDhcp6
@@ -26,6 +26,7 @@ from ..state.internal_events import PeerChanged
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
 BEACON: Final = b"ddhcp-alive:"  # followed by the sender's identity and rank; no BOOTP message begins so
 _RANK_AT: Final = len(BEACON) + 16
+_RETIRED: Final = bytes((AFTER_RETIREMENT,))
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that is still down when a client is heard this much later
@@ -205,22 +206,30 @@ class FailureDetector(Component):
         if is_due:
             self._send_beacon(peer)
 
+    def answer_retired(self, beacon: bytes, source: Address) -> None:
+        """Tell a retired partner that has returned without its server link to leave new clients to this node."""
+        sender = beacon_sender(beacon)
+        is_removed = sender in self._peers.retired and sender not in self._peers.partners
+        if is_removed and beacon[_RANK_AT:] not in (b"", _RETIRED):  # two such answers would never end
+            self._send(source, _RETIRED)
+
     def send_beacons(self) -> None:
         """Ask all partners for a beacon, which shows whether they serve without this node."""
         for peer in self._peers.partners.values():
             self._send_beacon(peer)
 
     def _send_beacon(self, peer: Peer) -> None:
-        route = self._link_to(peer.partner_address)
+        self._send(peer.partner_address, bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b"")
+
+    def _send(self, address: Address, rank: bytes) -> None:
+        route = self._link_to(address)
         if route is None or self._context.is_muted:
             return
-        beacon = BEACON + self._context.address
-        if takes_handovers(peer):
-            beacon += bytes((self._partners.rank(peer),))
-        if peer.partner_address >= FIRST_SLOT:  # the link has no IPv4
+        beacon = BEACON + self._context.address + rank
+        if address >= FIRST_SLOT:  # the link has no IPv4
             self._context.effects.append(SendDhcp6(route[0], beacon, _DHCP6_SERVERS, _DHCP6_PORT))
         else:
-            self._context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
+            self._context.effects.append(SendDhcp(route[0], beacon, route[1], address, SERVER_PORT, None))
 
     def watch(self, now: float) -> None:
         """Begin to send liveness beacons on the client link, as a failover partner may have become unreachable."""
