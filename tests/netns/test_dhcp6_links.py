@@ -19,7 +19,7 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
+from ddhcp.core.ipv6.binding import Binding6, ia_chaddr, ia_identity
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Subnet6
@@ -294,11 +294,9 @@ class Router:
     def lease(self, text: str, hop: str, state: str = "leased", *, is_relayed: bool = False) -> StoredLease:
         leased, identity = prefix(text), ia_identity(25, 1, text.encode())
         network = number(f"2001:db8:{text[9]}::")
-        fields = leased_field(leased.first, leased.length) + client_fields(
-            b"", number(hop), is_relayed, b"", b"", network
-        )
+        location = Binding6(next_hop=number(hop), is_relayed=is_relayed, network=network)
         row = StoredLease(slot_of(leased.first, leased.length), identity, ia_chaddr(identity), state, 1000.0)
-        row.relay_info = fields
+        row.ipv6 = location.of(identity, leased.first, leased.length)
         self.rows[row.address] = row
         self.routes.on_row(f.SaveLease(row))
         return row

@@ -35,7 +35,7 @@ from .inspection.invariants import check_invariants
 from .inspection.service import ServiceInspection
 from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
-from .ipv6.binding import Binding6, read_binding
+from .ipv6.binding import Binding6
 from .membership.failure_detection import BEACON
 from .policy import Policy, Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
@@ -464,9 +464,7 @@ class Node:
         """Return the recent IAs: the chaddr of each in ``decisions``, its client, and its option code."""
         dhcp6 = self._components.dhcp6
         recent = {} if dhcp6 is None else dhcp6.associations.recent
-        return [
-            (chaddr, read_binding(identity, location), identity[1]) for chaddr, (identity, location) in recent.items()
-        ]
+        return [(chaddr, location.of(identity), identity[1]) for chaddr, (identity, location) in recent.items()]
 
     def leases(self) -> list[StoredLease]:
         """Return every binding of this node's address blocks, whatever its state."""

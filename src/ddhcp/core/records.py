@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, BlockIndex, NodeIdentity
-from .ipv6.binding import Binding6, read_binding
+from .ipv6.binding import Binding6, read_binding, read_relay_field
 
 
 @dataclass(slots=True, frozen=True)
@@ -122,6 +122,7 @@ class StoredLease:
     ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
     ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
     it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.
+    ``ipv6``: a slot's binding, None for IPv4 or if unknown. It may be given encoded, as ``relay_info``.
 
     ``generation`` grows when the holder changes. ``allocator``: the node that may allocate the address while it is free
     (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
@@ -149,11 +150,12 @@ class StoredLease:
     relay_info: bytes
     fqdn_flags: int
     released_at: float | None
+    ipv6: Binding6 | None
 
     @property
     def binding6(self) -> Binding6:
         """For a slot: the IPv6 address or prefix, the IA, and where its client is."""
-        return read_binding(self.identity, self.relay_info)
+        return self.ipv6 or read_binding(self.identity, self.relay_info)
 
     def latest_end(self, now: float) -> float:
         """Return the latest possible end of this lease, including unpersisted renewals up to ``now``."""
@@ -179,6 +181,7 @@ class StoredLease:
         relay_info: bytes = b"",
         fqdn_flags: int = -1,
         released_at: float | None = None,
+        ipv6: Binding6 | None = None,
     ) -> None:
         self.address = address
         self.identity = identity
@@ -194,7 +197,7 @@ class StoredLease:
         self.term_s = term_s
         self.is_pending = is_pending
         self.has_agreed = has_agreed
-        self.relay_info = relay_info
+        self.relay_info, self.ipv6 = read_relay_field(address, identity, relay_info) if relay_info else (b"", ipv6)
         self.fqdn_flags = fqdn_flags
         self.released_at = released_at
 

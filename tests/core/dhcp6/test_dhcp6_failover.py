@@ -11,7 +11,6 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
-from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.core.policy import Policy, PrefixPool, Profile, Reservation, Subnet6
 from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.dhcp6 import Relay
@@ -122,7 +121,7 @@ def test_both_partners_know_the_next_hop_of_a_prefix_whoever_allocates_it(at, le
     assert client.boot() == held
     lan.run_for(3)
     for disk in lan.disks:
-        (binding,) = [read_binding(x.identity, x.relay_info) for x in disk.leases.values() if x.state == "leased"]
+        (binding,) = [x.ipv6 for x in disk.leases.values() if x.state == "leased"]
         assert ([binding.text], binding.next_hop, binding.mac) == (held, address("fe80::1:1"), mac(1))
 
 

@@ -6,7 +6,6 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.clients.dhcp6.registrations import STATIC_S
-from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.core.policy import Limits, Policy, Profile
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
@@ -21,7 +20,7 @@ def listed(lan, number=0, limit=100):
     found, first = [], 0
     while first is not None:
         rows, first = lan.nodes[number].inspect.leases(first, limit, lambda row: row.state == "leased", ipv6=True)
-        found += [read_binding(row.identity, row.relay_info) for row in rows]
+        found += [row.ipv6 for row in rows]
     assert len({each.text for each in found}) == len(found)
     return {each.text: each.duid for each in found}
 

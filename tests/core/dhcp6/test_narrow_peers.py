@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.core import effects as f
+from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
 from ddhcp.dhcp6 import Relay
@@ -149,3 +150,16 @@ def test_pools_that_shared_their_slots_keep_their_clients_and_grow_with_the_last
         assert_disjoint(held)
     assert not lan.logged("dhcp6-foreign-server")
     assert lan.leased(0) == lan.leased(1) == {text for (text,) in held.values()}
+
+
+def test_the_released_core_gets_its_bindings_back_from_a_simulated_disk(release, tmp_path):
+    lan = ReleasedPair(release, tmp_path)
+    lan.booted(2)
+    lan.run_for(5)
+    found = set()
+    for disk in lan.disks:
+        node = release.node(lan.config, random.Random(0))
+        node.handle(disk.start_event(), lan.now)
+        found |= {read_binding(row.identity, row.relay_info) for row in node.leases() if row.state == "leased"}
+    assert len(found) == 4
+    assert found == {row.ipv6 for row in lan.disks[0].leases.values() if row.state == "leased"}

@@ -6,10 +6,11 @@ from itertools import pairwise
 
 import pytest
 
-from ddhcp.core.ipv6.binding import client_fields, leased_field, read_binding
+from ddhcp.core.ipv6.binding import MAX_PORT_ID, Binding6, ia_identity, read_binding
 from ddhcp.core.ipv6.prefix import Prefix, address_text
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.core.records import StoredLease
 from support.dhcp6 import SUBNET, address, addresses, prefix
 
 
@@ -76,6 +77,23 @@ def test_no_delegated_prefix_overlaps_a_subnet_or_a_reserved_prefix():
 
 def test_the_longest_location_fits_into_a_replicated_record():
     highest = (1 << 128) - 1
-    record = leased_field(highest, 128) + client_fields(b"m" * 6, highest, True, b"i" * 999, b"r" * 999, highest)
+    port = b"p" * MAX_PORT_ID
+    record = Binding6(highest, 128, b"", 0, b"m" * 6, highest, True, port, port, highest).encoded()
     assert len(record) <= 255
     assert read_binding(b"", record).network == highest
+
+
+def test_a_row_takes_a_binding_in_the_encoding_of_version_0_4():
+    leased, hop = address("2001:db8:f100::"), address("2001:db8:2::1")
+    encoded = bytes.fromhex(f"fa11{leased:032x}38 fb06020000000001 fd10{hop:032x} 010170 020172 fe0620010db80002")
+    identity, mac = ia_identity(25, 7, b"duid"), bytes.fromhex("020000000001")
+
+    def row(key, field):
+        found = StoredLease(key, identity, bytes(16), "leased", 0.0, relay_info=field)
+        return found.relay_info, found.ipv6
+
+    binding = Binding6(leased, 56, b"duid", 7, mac, hop, True, b"p", b"r", address("2001:db8:2::"))
+    assert binding.encoded() == encoded
+    assert row(slot_of(leased, 56), encoded) == (b"", binding)
+    assert row(slot_of(leased, 56), encoded[:30]) == (b"", Binding6(leased, 56, b"duid", 7, mac))
+    assert row(0x0A000001, encoded) == (encoded, None)

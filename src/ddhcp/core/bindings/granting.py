@@ -11,6 +11,7 @@ from ..authority.partners import Partners
 from ..compat.capabilities import plan_differs
 from ..effects import ProlongLease
 from ..errors import require
+from ..ipv6.binding import Binding6
 from ..membership.address_usage import AddressUsage
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
@@ -70,6 +71,7 @@ class Granting(Component):
     def bind(
         self, address: Address, key: bytes, chaddr: bytes, term_s: int, now: float,
         request: ClientRequest | None = None, at: NodeIdentity = SELF, relay_info: bytes = b"",
+        ipv6: Binding6 | None = None,
     ) -> int:  # fmt: skip
         """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
 
@@ -110,9 +112,9 @@ class Granting(Component):
         leases.extend(lease, promised_until)
         lease.renewed_at = lease.granted_at = now
         hostname, fqdn_flags = (b"", -1) if request is None else (request.name(), request.fqdn_flags())
-        if address >= FIRST_SLOT and not (relay_info or lease.relay_info):  # a forwarded request does not carry it
-            relay_info = leases.plan.leased_field(address)
-        lease.describe(hostname or details[0], relay_info or details[1], fqdn_flags, term_s)
+        if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
+            ipv6 = leases.plan.binding6(address, key)
+        lease.describe(hostname or details[0], relay_info or details[1], ipv6, fqdn_flags, term_s)
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
@@ -163,10 +165,10 @@ class Granting(Component):
         else:
             self._publisher.send_renewal(lease, now)
 
-    def describe(self, lease: Lease, relay_info: bytes, now: float) -> None:
+    def describe(self, lease: Lease, ipv6: Binding6, now: float) -> None:
         """Store and replicate where the client of a running lease is, without prolonging the lease."""
-        if lease.relay_info != relay_info and self._authority.node_for(lease.address, now) == SELF:
-            lease.describe(b"", relay_info, -1, 0)
+        if lease.ipv6 != ipv6 and self._authority.node_for(lease.address, now) == SELF:
+            lease.describe(b"", b"", ipv6, -1, 0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 
     def must_wait(self, address: Address) -> bool:

@@ -13,6 +13,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
+from ..ipv6.binding import read_relay_field
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
@@ -178,7 +179,8 @@ class RecordMerger(Component):
         if len(record.identity) > 1:
             state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED
             former = Lease(record.address, record.identity, record.chaddr, state, now)
-            former.hostname, former.relay_info = record.hostname, record.relay_info
+            former.hostname = record.hostname
+            former.relay_info, former.ipv6 = read_relay_field(record.address, record.identity, record.relay_info)
             leases.remember(former)
         self._replica_sets.to_review[self._context.pool.index_of(record.address)] = None
         if is_ours:
@@ -246,7 +248,8 @@ class RecordMerger(Component):
         return self._context.config.renewal_slack_s if is_renewal else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
-        lease.describe(record.hostname, record.relay_info, record.fqdn_flags, record.term_s)
+        relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
+        lease.describe(record.hostname, relay_info, ipv6, record.fqdn_flags, record.term_s)
         if record.flags & wire.IS_CONFIRMED:
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)
         if record.flags & wire.IS_OWN_GRANT and lease.place != sender:

@@ -9,6 +9,7 @@ from typing import Final
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
+from ..ipv6.binding import read_relay_field
 from ..ownership.own_blocks import OwnBlocks
 from ..policy import LONGEST_GRANT_S
 from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
@@ -82,7 +83,9 @@ class Restorer(Component):
 
     def _lease(self, row: StoredLease, now: float) -> Lease:
         lease = Lease(row.address, row.identity, row.chaddr, _STATES[row.state], row.expires_at)
-        lease.describe(row.hostname, row.relay_info, row.fqdn_flags, row.term_s or row.granted_s)
+        lease.describe(row.hostname, b"", row.ipv6, row.fqdn_flags, row.term_s or row.granted_s)
+        if row.relay_info:  # a program may have assigned a slot's encoded binding to it
+            lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
         lease.is_pending, lease.has_agreed = row.is_pending, row.has_agreed
         if lease.state is LEASED:
             lease.expires_at, lease.granted_s, lease.held_until = row.latest_end(now), row.granted_s, row.held_until

@@ -8,6 +8,7 @@ from typing import Final
 
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..bindings.client_request import ClientRequest
+from ..ipv6.binding import Binding6
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
 from ..state.lease import Lease
@@ -22,11 +23,11 @@ class Exchange(ClientRequest):
     """An admitted request with its resolved policy. Its family's subclass turns the pipeline's answers into replies.
 
     ``link``: the name of the receiving interface. ``relay``: the DHCPv4 relay agent, or 0.
-    ``is_unicast``: it is addressed to this server alone. ``relay_info``: what a lease records of where the client is.
+    ``is_unicast``: it is addressed to this server alone. ``relay_info``: trusted option 82. ``ipv6``: an IA's binding.
     ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
-    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay", "relay_info")
+    __slots__ = ("ipv6", "is_unicast", "link", "live_leases_seen", "policy", "relay", "relay_info")
 
     def __init__(self, key: bytes, chaddr: bytes, xid: int, policy: ClientPolicy) -> None:
         super().__init__(key, chaddr, policy.scope, policy.reservation, policy.lease_s, None)
@@ -37,6 +38,7 @@ class Exchange(ClientRequest):
         self.requested = None
         self.is_discover = self.is_selecting = self.is_unicast = False
         self.relay_info = b""
+        self.ipv6: Binding6 | None = None
         self.live_leases_seen = 0
 
     @property

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..compat.capabilities import has_wide_slots
-from ..ipv6.binding import Binding6, read_binding
+from ..ipv6.binding import NOWHERE, Binding6
 from ..ipv6.holder import around
-from ..ipv6.prefix import Prefix
+from ..ipv6.prefix import BITS, Prefix
 from ..ipv6.slots import slot_of
 from ..pool import FIRST_SLOT, Pool
 from ..records import StoredLease
@@ -131,7 +132,7 @@ class SlotInspection(Component):
         """Return the binding in the record of a slot. Its address is 0 if neither record nor configuration has it."""
         found = lease.binding6
         if not found.address and (leased := self.prefix_at(lease.address)) is not None:
-            found.address, found.length = leased.first, leased.length
+            return replace(found, address=leased.first, length=leased.length)
         return found
 
     def client(self, chaddr: bytes) -> Binding6 | None:
@@ -139,10 +140,8 @@ class SlotInspection(Component):
         dhcp6 = self._components.dhcp6
         if dhcp6 is None or not any(chaddr[_LONGEST_HARDWARE_ADDRESS:]):
             return None
-        identity, location = dhcp6.associations.recent.get(chaddr, (b"", b""))
-        found = read_binding(identity, location)
-        found.length = 0 if identity[1:2] == _IA_PD else found.length
-        return found
+        identity, location = dhcp6.associations.recent.get(chaddr, (b"", NOWHERE))
+        return location.of(identity, 0, 0 if identity[1:2] == _IA_PD else BITS)
 
     def clients(self) -> list[tuple[bytes, Binding6]]:
         """Return the IAs that were seen recently, by chaddr. They have no address, and a prefix has length 0."""
@@ -158,8 +157,8 @@ class SlotInspection(Component):
         run = plan.run_at(slot) if plan is not None else None
         if run is not None:
             return Prefix(run.address_at(slot), run.length)
-        row = self.registration(slot) or (lease.stored() if lease is not None else None)
-        found = row.binding6 if row is not None else None
+        row = self.registration(slot) or lease
+        found = row.ipv6 if row is not None else None
         return around(found.address, found.length) if found is not None and found.address else None
 
     def find(self, wanted: Prefix) -> tuple[Address, Prefix] | None:

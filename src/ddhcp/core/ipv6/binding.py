@@ -1,7 +1,7 @@
-"""Express a DHCPv6 binding in the fields of a lease record, and read it back.
+"""A DHCPv6 binding, and its form in the store, in SYNC and in the file of registrations.
 
-The identity holds IA type, IAID and DUID, and ``chaddr`` a digest of it. ``relay_info`` holds sub-options as in DHCPv4:
-the relay's port under the codes of option 82, and the rest under codes that no relay sends.
+There the identity holds IA type, IAID and DUID, and ``chaddr`` a digest of it. Sub-options take the place of option 82:
+the relay's port under the codes of that option, and the rest under codes that no relay sends.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from ...dhcp import suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from ...primitives.digests import blake2b
 from ...primitives.octets import OCTETS
+from ..pool import FIRST_SLOT
 from .prefix import BITS, lease_text
 
 IA_IDENTITY: Final = b"\5"  # the first byte of an IA's identity
@@ -26,7 +27,7 @@ _NETWORK: Final = 254
 _ADDRESS_SIZE: Final = 16
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, frozen=True)
 class Binding6:
     """What a lease record says about a DHCPv6 binding. Unknown parts are empty or 0.
 
@@ -35,15 +36,15 @@ class Binding6:
     subnet on the client's link.
     """
 
-    address: int
-    length: int
-    duid: bytes
-    iaid: int
-    mac: bytes
-    next_hop: int
-    is_relayed: bool
-    interface_id: bytes
-    remote_id: bytes
+    address: int = 0
+    length: int = BITS
+    duid: bytes = b""
+    iaid: int = 0
+    mac: bytes = b""
+    next_hop: int = 0
+    is_relayed: bool = False
+    interface_id: bytes = b""
+    remote_id: bytes = b""
     network: int = 0
 
     @property
@@ -56,6 +57,27 @@ class Binding6:
         """The address, or the prefix with its length."""
         return lease_text(self.address, self.length)
 
+    def of(self, identity: bytes, address: int = 0, length: int = BITS) -> Binding6:
+        """Return the binding of an IA and an address or prefix, with its client where this one's is."""
+        ia = identity if identity[:1] == IA_IDENTITY else b""
+        return Binding6(
+            address, length, ia[_DUID_AT:], int.from_bytes(ia[2:_DUID_AT], "big"), self.mac, self.next_hop,
+            self.is_relayed, self.interface_id, self.remote_id, self.network,
+        )  # fmt: skip
+
+    def encoded(self) -> bytes:
+        """Return the sub-options that :func:`read_binding` reads."""
+        hop = self.next_hop.to_bytes(_ADDRESS_SIZE, "big") if self.next_hop or self.is_relayed else b""
+        fields = [
+            (_LEASED, self.address.to_bytes(_ADDRESS_SIZE, "big") + OCTETS[self.length]), (_MAC, self.mac),
+            (_RELAY if self.is_relayed else _NEXT_HOP, hop), (RELAY_CIRCUIT_ID, self.interface_id),
+            (RELAY_REMOTE_ID, self.remote_id), (_NETWORK, self.network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0")),
+        ]  # fmt: skip
+        return b"".join([OCTETS[code] + OCTETS[len(value)] + value for code, value in fields if value])
+
+
+NOWHERE: Final = Binding6()
+
 
 def ia_identity(kind: int, iaid: int, duid: bytes) -> bytes:
     """Return the identity of a binding (RFC 8415 4.2). ``kind``: the option code of its IA."""
@@ -67,34 +89,18 @@ def ia_chaddr(identity: bytes) -> bytes:
     return blake2b(identity, digest_size=16).digest()
 
 
-def _field(code: int, value: bytes) -> bytes:
-    return b"%b%b%b" % (OCTETS[code], OCTETS[len(value)], value) if value else b""
-
-
-def leased_field(address: int, length: int) -> bytes:
-    """Return the part of ``relay_info`` that names the address or prefix."""
-    return _field(_LEASED, address.to_bytes(_ADDRESS_SIZE, "big") + OCTETS[length])
-
-
-def client_fields(
-    mac: bytes, next_hop: int, is_relayed: bool, interface_id: bytes, remote_id: bytes, network: int = 0
-) -> bytes:
-    """Return the part of ``relay_info`` that says where the client is."""
-    hop = _field(_RELAY if is_relayed else _NEXT_HOP, next_hop.to_bytes(_ADDRESS_SIZE, "big")) if next_hop else b""
-    port = _field(RELAY_CIRCUIT_ID, interface_id[:MAX_PORT_ID]) + _field(RELAY_REMOTE_ID, remote_id[:MAX_PORT_ID])
-    link = _field(_NETWORK, network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0"))
-    return b"%b%b%b%b" % (_field(_MAC, mac), hop, port, link)
-
-
-def read_binding(identity: bytes, relay_info: bytes) -> Binding6:
-    """Read the binding from the lease record of a slot. A record without a client, or of an offer, has no address."""
-    fields, is_ia = suboptions(relay_info), identity[:1] == IA_IDENTITY
+def read_binding(identity: bytes, encoded: bytes) -> Binding6:
+    """Read a binding from its sub-options. What is missing or damaged is unknown."""
+    fields = suboptions(encoded)
     leased = int.from_bytes(fields.get(_LEASED, b"")[: _ADDRESS_SIZE + 1], "big")
     hop = fields.get(_RELAY) or fields.get(_NEXT_HOP, b"")
     return Binding6(
-        leased >> 8, min(leased & 0xFF, BITS) or BITS, identity[_DUID_AT:] if is_ia else b"",
-        int.from_bytes(identity[2:_DUID_AT], "big") if is_ia else 0, fields.get(_MAC, b""),
-        int.from_bytes(hop[:_ADDRESS_SIZE], "big"), _RELAY in fields, fields.get(RELAY_CIRCUIT_ID, b""),
-        fields.get(RELAY_REMOTE_ID, b""),
+        0, BITS, b"", 0, fields.get(_MAC, b""), int.from_bytes(hop[:_ADDRESS_SIZE], "big"), _RELAY in fields,
+        fields.get(RELAY_CIRCUIT_ID, b""), fields.get(RELAY_REMOTE_ID, b""),
         int.from_bytes(fields.get(_NETWORK, b"")[:_ADDRESS_SIZE].ljust(_ADDRESS_SIZE, b"\0"), "big"),
-    )  # fmt: skip
+    ).of(identity, leased >> 8, min(leased & 0xFF, BITS) or BITS)  # fmt: skip
+
+
+def read_relay_field(address: int, identity: bytes, field: bytes) -> tuple[bytes, Binding6 | None]:
+    """Return ``relay_info`` and ``ipv6`` from the one field that a stored or replicated record has for both."""
+    return (b"", read_binding(identity, field)) if field and address >= FIRST_SLOT else (field, None)

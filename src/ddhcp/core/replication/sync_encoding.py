@@ -137,7 +137,8 @@ class Encoder(Component):
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
-        record.relay_info, record.fqdn_flags = lease.relay_info[:_MAX_TEXT], lease.fqdn_flags
+        relay_field = lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded()
+        record.relay_info, record.fqdn_flags = relay_field[:_MAX_TEXT], lease.fqdn_flags
         return record
 
     def _estimate_grant(self, lease: Lease) -> float | None:

@@ -12,7 +12,7 @@ from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumb
 from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
 from ..host_table import is_edge
-from ..ipv6.binding import leased_field
+from ..ipv6.binding import NOWHERE, Binding6
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import FIRST_SLOT, Pool
 
@@ -298,10 +298,10 @@ class AddressPlan:
             return False
         return address in self._dynamic
 
-    def leased_field(self, slot: Address) -> bytes:
-        """Return the part of a lease record that names the address or prefix of a slot; b"" if it is in no pool."""
+    def binding6(self, slot: Address, identity: bytes) -> Binding6 | None:
+        """Return the binding of a slot to an IA whose location is unknown; None if the slot is in no pool."""
         run = None if self.slots is None else self.slots.run_at(slot)
-        return b"" if run is None else leased_field(run.address_at(slot), run.length)
+        return None if run is None else NOWHERE.of(identity, run.address_at(slot), run.length)
 
     def is_in_ranges(self, address: Address) -> bool:
         """Return whether ``address`` is in a dynamic range."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ..formatting import mac_text
-from ..ipv6.binding import read_binding
 from ..pool import FIRST_SLOT, dotted
 from .address_plan import AddressPlan
 from .lease import Lease
@@ -18,5 +17,5 @@ def lease_fields(lease: Lease, plan: AddressPlan) -> dict[str, object]:
     """Return the log fields of a binding."""
     if lease.address < FIRST_SLOT:
         return {"address": dotted(lease.address), "mac": mac_text(lease.chaddr)}
-    binding = read_binding(lease.identity, lease.relay_info or plan.leased_field(lease.address))
+    binding = lease.ipv6 or plan.binding6(lease.address, lease.identity) or lease.binding6
     return client_fields6(binding.text, binding.duid, binding.iaid, binding.mac)

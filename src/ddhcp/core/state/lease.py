@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
-from ..ipv6.binding import IA_IDENTITY, Binding6, read_binding
+from ..ipv6.binding import IA_IDENTITY, NOWHERE, Binding6
 from ..records import StoredLease
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
@@ -64,7 +64,7 @@ class Lease:
 
     __slots__ = (
         "address", "agreed_by", "chaddr", "doubted_at", "expires_at", "fqdn_flags", "granted_at", "granted_s",
-        "has_agreed", "held_until", "hostname", "identity", "is_pending", "moved_at", "place",
+        "has_agreed", "held_until", "hostname", "identity", "ipv6", "is_pending", "moved_at", "place",
         "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
     )  # fmt: skip
 
@@ -78,6 +78,7 @@ class Lease:
         self.granted_s = 0
         self.held_until = 0.0
         self.relay_info = b""
+        self.ipv6: Binding6 | None = None
         self.fqdn_flags = -1
         self.term_s = 0
         self.is_pending = self.has_agreed = False
@@ -92,7 +93,7 @@ class Lease:
     @property
     def binding6(self) -> Binding6:
         """For a slot: the IPv6 address or prefix, the IA, and where its client is."""
-        return read_binding(self.identity, self.relay_info)
+        return self.ipv6 or NOWHERE.of(self.identity)
 
     def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""
@@ -102,12 +103,14 @@ class Lease:
         """Return when the client released the lease, even if a later grant cannot be ruled out."""
         return self.doubted_at if self.released_at is None else self.released_at
 
-    def describe(self, hostname: bytes, relay_info: bytes, fqdn_flags: int, term_s: int) -> None:
+    def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""
         if hostname and hostname != self.hostname:
             self.hostname, self.held_until = hostname, 0.0
         if relay_info and relay_info != self.relay_info:
             self.relay_info, self.held_until = relay_info, 0.0
+        if ipv6 is not None and ipv6 != self.ipv6:
+            self.ipv6, self.held_until = ipv6, 0.0
         if 0 <= fqdn_flags != self.fqdn_flags:
             self.fqdn_flags, self.held_until = fqdn_flags, 0.0
         if term_s > self.term_s:
@@ -120,7 +123,7 @@ class Lease:
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
             self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
-            self.last_release() if self.state is KEPT else None,
+            self.last_release() if self.state is KEPT else None, self.ipv6,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:

@@ -352,7 +352,7 @@ class LeaseTable(FreeAddresses):
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
                 lease.identity, lease.chaddr, lease.hostname = identity, chaddr, b""
                 lease.granted_s, lease.held_until = 0, 0.0
-                lease.relay_info, lease.fqdn_flags = b"", -1
+                lease.relay_info, lease.ipv6, lease.fqdn_flags = b"", None, -1
                 lease.renewed_at = -math.inf
             if not is_taken(lease.state):
                 lease.granted_at, lease.term_s = -math.inf, 0

@@ -9,7 +9,7 @@ from typing import Final
 
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool
-from ...core.ipv6.binding import Binding6, client_fields, ia_identity, leased_field
+from ...core.ipv6.binding import Binding6
 from ...core.ipv6.holder import holds
 from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
@@ -136,10 +136,7 @@ class ClientList:
         x, reported_at = client.client, client.at
         identity = b"\0" + x.client_id if x.client_id else b"\1"
         lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, reported_at + x.left_s)
-        if self._ipv6:
-            held = x.binding
-            lease.identity = ia_identity(0, held.iaid, held.duid)
-            lease.relay_info = leased_field(held.address, held.length) + client_fields(held.mac, 0, False, b"", b"")
+        lease.ipv6 = x.binding if self._ipv6 else None
         seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect

@@ -130,9 +130,11 @@ class HistoryRecorder:
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
         at, mac, inspect = time.time(), lease.chaddr[:ETHERNET_SIZE], self._node.inspect
+        port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
             held = inspect.slots.binding(lease)
             mac = holder_key(held.mac, held.address, held.length, held.duid)
+            port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         if lease.state != "leased":
             at -= max(0.0, self._clock() - lease.expires_at)  # it may have ended while this node was down
             return _effect(StoredPast(lease.address, mac, at, at))
@@ -140,7 +142,6 @@ class HistoryRecorder:
         is_own = inspect.lease(lease.address) is not None
         until = None if is_own else at + max(1.0, max(lease.expires_at, lease.held_until) - self._clock())
         server = inspect.place(lease.address) or lease.allocator
-        port = suboptions(lease.relay_info)
         past = StoredPast(
             lease.address, mac, at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",

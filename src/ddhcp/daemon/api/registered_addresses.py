@@ -84,19 +84,19 @@ class RegisteredAddresses:
 
 
 def _encode(row: StoredLease, offset_s: float) -> str:
-    texts = [each.hex() for each in (row.identity, row.relay_info, row.hostname)]
+    texts = [each.hex() for each in (row.identity, row.binding6.encoded(), row.hostname)]
     return json.dumps([int(row.expires_at + offset_s), row.granted_s, row.fqdn_flags, *texts]) + "\n"
 
 
 def _decode(line: str, offset_s: float) -> StoredLease:
     until, granted_s, fqdn_flags, *texts = json.loads(line)
-    identity, relay_info, hostname = map(bytes.fromhex, texts)
-    binding = read_binding(identity, relay_info)
+    identity, encoded, hostname = map(bytes.fromhex, texts)
+    binding = read_binding(identity, encoded)
     if not binding.address:
         raise ValueError(line)
     # After a start with a wrong clock, a registration must not last longer than it was made for.
     expires_at = min(int(until) + offset_s, time.time() + offset_s + int(granted_s))
-    slot = slot_of(binding.address, binding.length)
-    row = StoredLease(slot, identity, ia_chaddr(identity), "leased", expires_at, hostname, int(granted_s))
-    row.relay_info, row.fqdn_flags = relay_info, int(fqdn_flags)
-    return row
+    return StoredLease(
+        slot_of(binding.address, binding.length), identity, ia_chaddr(identity), "leased", expires_at, hostname,
+        int(granted_s), fqdn_flags=int(fqdn_flags), ipv6=binding,
+    )  # fmt: skip

@@ -6,7 +6,7 @@ from collections import Counter
 
 from ...core import NodeConfig
 from ...core.definitions.slot_plan import SlotPlan
-from ...core.ipv6.binding import client_fields, ia_chaddr, ia_identity, leased_field
+from ...core.ipv6.binding import Binding6, ia_chaddr, ia_identity
 from ...core.ipv6.prefix import Prefix
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
@@ -45,9 +45,9 @@ def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
 
 def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> StoredLease:
     """Return the record of a lease. Where its client is remains unknown until it renews."""
-    identity, leased = identity_of(lease), leased_field(int(lease.leased.network_address), lease.leased.prefixlen)
-    fields = leased + client_fields(lease.mac, 0, False, b"", b"")
-    return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, relay_info=fields)
+    identity = identity_of(lease)
+    ipv6 = Binding6(mac=lease.mac).of(identity, int(lease.leased.network_address), lease.leased.prefixlen)
+    return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, ipv6=ipv6)
 
 
 def _is_in_pool(lease: Lease6, slots: SlotPlan) -> bool:

@@ -10,7 +10,7 @@ from ...bindings.lead_time import Reply
 from ...bindings.lease_time import LeaseTimes
 from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.lease import OFFERED, Lease
+from ...state.lease import OFFERED, SELF, Lease
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
@@ -83,7 +83,7 @@ class LeaseCommitter(Component):
         """
         request = None if is_repeat else exchange
         granted_s = self._granting.bind(
-            address, exchange.key, exchange.chaddr, lease_s, now, request, relay_info=exchange.relay_info
+            address, exchange.key, exchange.chaddr, lease_s, now, request, SELF, exchange.relay_info, exchange.ipv6
         )
         if granted_s <= 0:
             return False

@@ -17,7 +17,7 @@ from ....primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address
 from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...definitions.slot_plan import SlotPlan
-from ...ipv6.binding import leased_field
+from ...ipv6.binding import Binding6
 from ...ipv6.prefix import BITS, lease_text
 from ...ipv6.slots import slot_of
 from ...state.client_log import client_fields6
@@ -93,7 +93,7 @@ class IaExchange(Exchange):
 
     def on_ack(self, address: Address, lease_s: int, is_rapid: bool, now: float) -> None:
         if self._is_awaited():
-            self._owner.forwarded_grants.note(address, self.chaddr, self.relay_info, now)
+            self._owner.forwarded_grants.note(address, self.chaddr, self.ipv6, now)
             self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
 
     def on_nak(self, reason: str, text: bytes, now: float) -> None:
@@ -128,7 +128,7 @@ class Associations(Component):
         self.transactions = transactions
         transactions.on_reply = self._release_withdrawn
         self.forwarded_grants = forwarded_grants
-        self.recent: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
+        self.recent: OrderedDict[bytes, tuple[bytes, Binding6]] = OrderedDict()
 
     @property
     def _slots(self) -> SlotPlan:
@@ -140,7 +140,7 @@ class Associations(Component):
         for each in transaction.associations:
             before = self.recent.get(each.chaddr)
             if before is not None and before[1] != transaction.location:
-                self._clones.on_moved(transaction, each, before[1], now)
+                self._clones.on_moved(transaction, each, before[1].mac, now)
             remember(self.recent, each.chaddr, (each.identity, transaction.location), MAX_CLIENTS)
 
     def text_of(self, association: Association, slot: Address) -> str:
@@ -247,7 +247,7 @@ class Associations(Component):
         exchange = self._exchange(transaction, association, "REQUEST", association.pool, reserved)
         if self._slots.run_at(slot) is not None:
             address, length = self._slots.leased_at(slot)
-            exchange.relay_info = leased_field(address, length) + transaction.location
+            exchange.ipv6 = transaction.location.of(association.identity, address, length)
         if is_selecting:
             exchange.is_selecting, exchange.requested = True, slot
         else:

@@ -7,7 +7,6 @@ from collections import OrderedDict
 from typing import Final
 
 from ...formatting import mac_text
-from ...ipv6.binding import read_binding
 from ...state.component import Component, State
 from ...state.limits import RateLimiter, remember
 from .transaction import Association, Transaction
@@ -24,10 +23,10 @@ class Clones(Component):
         self._macs: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()  # by chaddr: the latest, and the one before
         self._reports = RateLimiter(1 / REPORT_EVERY_S, 1)
 
-    def on_moved(self, transaction: Transaction, association: Association, earlier_location: bytes, now: float) -> None:
+    def on_moved(self, transaction: Transaction, association: Association, earlier_mac: bytes, now: float) -> None:
         """Note that an IA's message comes from elsewhere than its previous one."""
         mac = transaction.sender.seen_mac
-        latest, before = self._macs.get(association.chaddr) or (read_binding(b"", earlier_location).mac, b"")
+        latest, before = self._macs.get(association.chaddr) or (earlier_mac, b"")
         if not mac or not latest or mac == latest:
             return
         remember(self._macs, association.chaddr, (mac, latest), MAX_FOLLOWED)

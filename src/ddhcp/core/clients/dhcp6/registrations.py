@@ -13,7 +13,7 @@ from typing import Final
 
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address
-from ...ipv6.binding import ia_chaddr, ia_identity, leased_field
+from ...ipv6.binding import ia_chaddr, ia_identity
 from ...ipv6.holder import around
 from ...ipv6.prefix import ANY_LINK, BITS
 from ...ipv6.slots import slot_of
@@ -83,7 +83,7 @@ class Registrations(Component):
             self.end(slot, now)
         valid_s = STATIC_S if wanted.valid_s == c.INFINITY else min(wanted.valid_s, LONGEST_S)
         row = StoredLease(slot, identity, ia_chaddr(identity), "leased", now + valid_s, granted_s=valid_s)
-        row.relay_info = leased_field(wanted.address, BITS) + transaction.location
+        row.ipv6 = transaction.location.of(identity, wanted.address)
         if fqdn is not None and fqdn.labels:
             row.hostname, row.fqdn_flags = fqdn.labels[0], fqdn.effective_flags
         elif before is not None and is_its_own:
@@ -123,8 +123,7 @@ class Registrations(Component):
         """End a registration. Returns False if there is none."""
         row = self._remove(slot)
         if row is not None:
-            ended = StoredLease(slot, row.identity, row.chaddr, "expired", min(now, row.expires_at))
-            ended.relay_info = row.relay_info
+            ended = StoredLease(slot, row.identity, row.chaddr, "expired", min(now, row.expires_at), ipv6=row.binding6)
             self._context.log(logging.INFO, "dhcp6-registration-ended", **self._note(ended))
         return row is not None
 

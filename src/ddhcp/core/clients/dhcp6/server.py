@@ -12,7 +12,7 @@ from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
 from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
-from ...ipv6.binding import client_fields, ia_identity
+from ...ipv6.binding import MAX_PORT_ID, Binding6, ia_identity
 from ...ipv6.prefix import address_text
 from ...ipv6.slots import slot_of
 from ...policy import Subnet6
@@ -133,10 +133,11 @@ class Server6(Component):
             client = Client(link, (), None, "no-subnet")
         transaction = Transaction(request, event, client, sender, self._policies.version, now)
         is_routed = request.link_address != 0
-        transaction.location = client_fields(
-            sender.mac, event.source if is_routed else sender.address, is_routed, port.get(c4.RELAY_CIRCUIT_ID, b""),
-            port.get(c4.RELAY_REMOTE_ID, b""),
-            self._context.config.policy.subnets6[client.subnets[0]].network.first if client.subnets else 0,
+        transaction.location = Binding6(
+            mac=sender.mac, next_hop=event.source if is_routed else sender.address,
+            is_relayed=is_routed and event.source != 0, interface_id=port.get(c4.RELAY_CIRCUIT_ID, b"")[:MAX_PORT_ID],
+            remote_id=port.get(c4.RELAY_REMOTE_ID, b"")[:MAX_PORT_ID],
+            network=self._context.config.policy.subnets6[client.subnets[0]].network.first if client.subnets else 0,
         )  # fmt: skip
         return transaction
 

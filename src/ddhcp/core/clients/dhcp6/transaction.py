@@ -8,7 +8,7 @@ from ....dhcp6 import Ia, IaLease, Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
-from ...ipv6.binding import ia_chaddr, ia_identity
+from ...ipv6.binding import NOWHERE, ia_chaddr, ia_identity
 from .client_policy import GLOBAL, Client
 from .sender import Sender
 
@@ -44,7 +44,7 @@ class Association:
 class Transaction:
     """An admitted message with the datagram that brought it. One reply answers all its ``associations``.
 
-    ``sender``: the client's machine. ``location``: where the client is, as the lease record keeps it.
+    ``sender``: the client's machine. ``location``: where the client is, as a binding without IA and address.
     ``version``: that of the policies when it was admitted. ``is_preferred``: no partner outranks this node for the
     client. ``commits``: its addresses are bound, not only offered. ``size``: the bytes that it holds while it is open.
     """
@@ -66,7 +66,7 @@ class Transaction:
         self.version = version
         self.began_at = now
         self.duid = request.client_id
-        self.location = b""
+        self.location = NOWHERE
         self.is_preferred = self.commits = True
         self.associations = [each for ia in request.ias for each in _associations(ia, self.duid, client)]
 
