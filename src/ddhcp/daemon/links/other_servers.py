@@ -14,9 +14,9 @@ from ...core import dotted
 from ...dhcp import MIN_REPLY, DecodeError, Message, parse_udp_frame, udp_frame
 from ...dhcp import constants as c
 from ...primitives.identifiers import NO_ADDRESS
-from .dhcp6.taps import BYTE, HALF, open_tap
 from .interfaces import Interface
 from .questions import Action, Questions, ignore
+from .taps import BYTE, HALF, open_tap
 
 DISCOVERS: Final = 2
 DISCOVER_WAIT_S: Final = 2.0  # after each; dnsmasq pings an address for three seconds before it offers it

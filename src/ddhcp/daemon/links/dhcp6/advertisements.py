@@ -17,8 +17,8 @@ from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
 from ..client_link import BATCH
 from ..interfaces import Interface
+from ..taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 from .raw_sender import HOP_LIMIT, RawSender, checksum
-from .taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 
 SOLICITATIONS: Final = 3  # RFC 4861 10, as the interval
 SOLICIT_EVERY_S: Final = 4.0

@@ -13,7 +13,7 @@ from typing import Final
 from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
 from ..client_link import enlarge_buffer
 from ..datagrams import Slots
-from .taps import BYTE, HALF, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
+from ..taps import BYTE, HALF, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 
 MAX_REMEMBERED: Final = 16384  # in each of two generations; more than the UDP socket's buffer holds
 _BATCH: Final = 256

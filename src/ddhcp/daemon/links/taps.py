@@ -1,4 +1,4 @@
-"""Packet sockets (packet(7)) that copy a few kinds of IPv6 frames, selected in the kernel by classic BPF."""
+"""Packet sockets (packet(7)) that copy a few kinds of IP frames, selected in the kernel by classic BPF."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import struct
 from collections.abc import Sequence
 from typing import Final
 
-from .. import mmsg
+from . import mmsg
 
 Test = tuple[int, int, int, bool]  # a load instruction, its offset, a value, and whether the two must be equal
 
