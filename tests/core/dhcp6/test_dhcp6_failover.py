@@ -294,6 +294,8 @@ def test_a_client_that_loses_its_prefix_in_a_full_pool_asks_again_soon():
     first = clients[0]
     assert len(first.renew()) == 1
     assert first.reply.ias[0].t1_s < 60
+    withdrawal = first.reply.ias[1]
+    assert ([each.valid_s for each in withdrawal.leases], withdrawal.status) == ([0], None)  # else dhclient ignores it
     lan.run_for(first.reply.ias[0].t1_s)
     assert prefix(first.renew()[1]).length == 60
     assert_disjoint(clients)

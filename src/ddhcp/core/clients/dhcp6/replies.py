@@ -62,7 +62,8 @@ class Replies6(Component):
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
             if leases or each.status is not None:
-                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, each.status))
+                # dhclient discards an IA with a status, and would go on using what that IA withdraws.
+                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, None if leases else each.status))
         if bound and transaction.commits:
             t1_s = self._retries.t1_s(transaction, t1_s, now)
         for ia in ias:
@@ -157,7 +158,7 @@ def _add(ias: list[Ia], ia: Ia) -> None:
         ias.append(ia)
         return
     last.leases += ia.leases
-    if any(lease.preferred_s for lease in last.leases):
+    if last.leases:
         last.status = None
     elif last.status is None:
         last.status = ia.status
