@@ -171,6 +171,14 @@ class _Seen:
         """Return whether this server was listening, but has got nothing since several messages began ``at``."""
         return self.since <= at + SLACK_S < self.until and self.heard_from(relay) < at - SLACK_S
 
+    def has_missed_trial(self, other: _Seen) -> bool:
+        """Return whether this server was listening, but has got nothing since the trial of ``other`` began.
+
+        The trials of one check begin together, so this server's own dates that instant by its own clock, without slack.
+        """
+        began_at = max(other.tried_at - SLACK_S, min(self.tried_at, other.tried_at))
+        return self.since <= other.tried_at + SLACK_S < self.until and self.heard_at < began_at
+
 
 def is_from(answer: Answer, identifiers: list[str]) -> bool:
     """Return whether a reply to a trial request is from the server with these addresses and DUID."""
@@ -181,8 +189,8 @@ def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) ->
     """Judge a server by its own report and those of its partners, of which some are ``gone`` by now."""
     others = [*running, *gone]
     for other in others:
-        is_off_link = own.hears_router and not other.hears_router and other.has_missed("", own.tried_at)
-        if own.has_missed("", other.tried_at) and not is_off_link:
+        is_off_link = own.hears_router and not other.hears_router and other.has_missed_trial(own)
+        if own.has_missed_trial(other) and not is_off_link:
             return Server(name, UNREACHED, BY_CHECK, other.tried_at, is_on_link=own.is_on_link)
         for relay, at, thrice_since in other.paths:
             if own.has_missed(relay, thrice_since):

@@ -90,6 +90,7 @@ class Evidence:
         self._with_router: set[str] = set()  # the interfaces on which one answered in the last trial
         self._trial: Deferred[Trial] | None = None  # while it runs
         self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
+        self._checking: set[NodeIdentity] = set()  # those of them that have yet to ask for the report after it
         self._sending: OrderedDict[tuple[NodeIdentity, bool], bytes] = OrderedDict()
 
     def deadline(self) -> float:
@@ -139,6 +140,7 @@ class Evidence:
 
     def trials(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Trial]]:
         """Run a trial on this node and on ``peers``, and return the results of those that replied."""
+        self._due_at = now + TRIAL_S  # the next request for a report tells the peers that all trials are over
         theirs = self._fetch(Trial, self._trial_requests, peers, now)
         return self._run_trial(now).chain(
             lambda own: theirs.map(lambda found: {NO_PEER: own} | {peer: each[0] for peer, each in found.items()})
@@ -184,11 +186,16 @@ class Evidence:
         if request.offset:
             reply(None)
         elif not request.is_trial:
+            if source in self._checking:  # ask before replying, so that both have the outcome when the check ends
+                self._checking.remove(source)
+                self._due_at = now
+                self.run(now)
             reply(self._report(now))
         else:
             before = self._trials.get(source)
             if before is None or before[0] != request.number or now > before[1] + TRIAL_REPLAY_S:
                 remember(self._trials, source, (request.number, now, self._run_trial(now)), MAX_SERVERS)
+                self._checking = self._trials.keys() & {source, *self._checking}
             self._trials[source][2].then(reply)
 
     def _used(self) -> list[SubnetReach]:
