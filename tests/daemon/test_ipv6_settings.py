@@ -14,6 +14,7 @@ from ddhcp.core.ipv6.prefix import address_text
 from ddhcp.core.policy import Policy
 from ddhcp.daemon import config_check
 from ddhcp.daemon.core_config import node_config, pool_network
+from ddhcp.daemon.links.families import is_ipv6_only
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.settings.policy import make_policy
@@ -219,6 +220,29 @@ def test_an_ipv6_only_interface_causes_no_warning(
     monkeypatch.setattr(config_check, "get_interface", lambda name: replace(LAN, ipv4=ipv4))
     warnings = config_check.check(settings_of(text))
     assert ["ipv6-only-interfaces" in each for each in warnings] == [True] * warned
+
+
+@pytest.mark.parametrize(
+    ("clients", "ipv4_on", "network6", "is_meant"),
+    [
+        (["eth0", "eth3"], "eth0", "::/64", True),
+        (["eth0", "eth3"], "eth0", "2001:db8:1::/64", True),
+        (["eth0", "eth3"], "eth3", "::/64", False),
+        (["eth3"], "", "::/64", False),
+    ],
+)
+def test_an_interface_that_only_ipv6_subnets_name_needs_no_ipv4_address(
+    monkeypatch: pytest.MonkeyPatch, clients: list[str], ipv4_on: str, network6: str, is_meant: bool
+) -> None:
+    settings = settings_of(
+        f'client-interfaces = {clients}\n[[subnet]]\nnetwork = "{network6}"\ninterface = "eth3"\n'
+        '[[subnet]]\nnetwork = "10.0.0.0/24"\n' + (f'interface = "{ipv4_on}"' if ipv4_on else "")
+    )
+    assert is_ipv6_only(settings, "eth3", has_ipv4=False) == is_meant
+    assert not is_ipv6_only(settings, "eth3", has_ipv4=True)
+    assert not is_ipv6_only(settings, "eth0", has_ipv4=False)
+    monkeypatch.setattr(config_check, "get_interface", lambda name: replace(LAN, name=name, ipv4=None))
+    assert any("eth3 has no IPv4" in each for each in config_check.check(settings)) != is_meant
 
 
 @pytest.mark.parametrize(

@@ -19,8 +19,9 @@ from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.cluster import reports
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
+from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
 from ddhcp.daemon.links.own_addresses import OwnAddress
-from ddhcp.daemon.links.trial import Results
+from ddhcp.daemon.links.trial import ATTEMPTS, REPEAT_S, Results
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay
@@ -135,6 +136,65 @@ def test_the_router_tells_which_of_two_separated_servers_is_off_the_link(lan, he
     compare(lan)
     assert judged(lan, LAN)["state"] == state
     assert said in judged(lan, LAN)["text"]
+
+
+def check(lan, at=0, reaching=()):
+    """Run a check whose requests reach only the servers ``reaching``, and return the state of the LAN."""
+    trials, found = [], []
+
+    def examine(wanted):
+        answers = [(f"10.0.0.{2 + number}",) * 2 for number in reaching]
+        trials.append((Deferred(), Results({wanted.links[0]: answers}, {}, lan.now)))
+        return trials[-1][0]
+
+    for number, server in enumerate(lan.servers):
+        server.api.cluster.evidence.examine = examine
+        server.api.cluster.evidence.addresses = lambda number=number: [f"10.0.0.{2 + number}"]
+    lan.servers[at].api.answer({"command": "check"}).then(found.append)
+    for _ in range(ATTEMPTS):
+        lan.pass_time(0.05)
+        for number in reaching:
+            lan.client_sends(number, say(c.INFORM, 100, ciaddr=0x0A000082))
+        lan.pass_time(REPEAT_S - 0.05)
+    for trial, results in trials:
+        trial.settle(results)
+    while not found:
+        lan.pass_time(0.001)
+    return next(row["redundancy"]["state"] for row in found[0]["subnets"] if row["network"] == LAN)
+
+
+@pytest.mark.parametrize(("reaching", "state"), [(BOTH, "redundant"), ((0,), "single"), ((1,), "single"), ((), "none")])
+def test_a_check_does_not_count_the_requests_of_the_check_before(lan, reaching, state):
+    compare(lan)
+    assert check(lan, reaching=BOTH) == "redundant"
+    assert check(lan, reaching=reaching) == state
+
+
+def test_a_check_does_not_count_a_client_that_came_just_before(lan):
+    compare(lan)
+    for number in BOTH:
+        lan.client_sends(number, say(c.DISCOVER, 100))
+    lan.pass_time(0.1)
+    assert check(lan, reaching=[0]) == "single"
+
+
+@pytest.mark.parametrize("delay_s", range(0, 10, 3))
+def test_the_finding_of_a_check_outlives_the_server_that_ran_it(lan, delay_s):
+    compare(lan)
+    lan.pass_time(delay_s)
+    assert check(lan, reaching=[0]) == "single"
+    lan.kill(0)
+    compare(lan)
+    assert check(lan, at=1) == "none"
+
+
+def test_a_link_without_ipv4_is_not_called_unserved_while_it_has_dhcp6(lan):
+    state = replace(lan.servers[0].daemon_state(), clients_missing=("eth3", "eth4"), dhcp6=Dhcp6Status(up=("eth3",)))
+    lan.servers[0].daemon_state = lambda: state
+    served, unserved = warnings(lan, "client-link-down")
+    assert "no DHCPv4 replies" in served
+    assert "ipv6-only-interfaces" in served
+    assert "no replies" in unserved
 
 
 def test_unicast_renewals_are_no_evidence_against_the_partner(lan):

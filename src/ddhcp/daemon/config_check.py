@@ -28,7 +28,7 @@ from .http.access import READ_ACCESS_HINT, is_private, load_tls
 from .http.service import require_libraries
 from .http.tokens import read_tokens
 from .links.client_link import client_link
-from .links.families import as_served, awaits_ipv6_subnet
+from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface
 from .names.config import names_config
@@ -166,12 +166,12 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
 def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
     """Return the client interfaces that are ready for DHCPv4, and a warning for each that should be but is not."""
     found, warnings = [], []
-    in_ipv4, has_ipv6 = schema.ipv4_interfaces(settings), bool(networks6(settings))
+    has_ipv6 = bool(networks6(settings))
     for name in settings[schema.CLIENT_INTERFACES]:
         interface = _find_interface(name)
         if interface is None:
             reason = "is not on this machine; it is served once it is ready"
-        elif name not in in_ipv4 or (interface.ipv4 is None and not schema.expects_ipv4(settings)):
+        elif is_ipv6_only(settings, name, interface.ipv4 is not None):
             continue
         elif interface.ipv4 is not None:
             found.append(interface)

@@ -28,7 +28,7 @@ from .cli import SETUP_COMMANDS, Invocation, default_store_path, parse
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
 from .links.client_link import open_at_start
-from .links.families import as_served, awaits_ipv6_subnet
+from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface, interfaces_with_ipv4
 from .links.server_link import check_at_start
@@ -335,7 +335,7 @@ def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> 
 
 def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
     """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
-    unready = _unready_client_interfaces(settings, clients) if schema.expects_ipv4(settings) else []
+    unready = [x for x in _unready_client_interfaces(settings, clients) if not is_ipv6_only(settings, x, False)]
     unready = [name for name in unready if not awaits_ipv6_subnet(settings, get_interface(name))]
     unready = [name for name in unready if not ((x := as_served(settings, get_interface(name))) and x.is_borrowed)]
     return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]

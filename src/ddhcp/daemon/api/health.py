@@ -168,11 +168,14 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         )  # fmt: skip
     is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
+        lack, advice = "is missing, down, or has no IPv4 address, so its clients get no replies", ""
+        if name in daemon.dhcp6.up:
+            lack = "is not ready for IPv4, so its clients get no DHCPv4 replies"
+            advice = " For DHCPv6 alone, list it in ipv6-only-interfaces."
         yield Problem(
             "client-link-down",
             WARNING if is_any_up else FAILING,
-            f"The client interface {name} is missing, down, or has no IPv4 address, so its clients get no "
-            f"replies. Check `ip address show {name}`.",
+            f"The client interface {name} {lack}. Check `ip address show {name}`.{advice}",
         )
     for name, servers in list(daemon.held_back.items())[:MAX_NAMED]:
         yield Problem(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import IPv6Network
 
 from ...dhcp.constants import OPT_SERVER_ID
 from ...primitives.identifiers import Address
@@ -25,7 +26,14 @@ def as_served(settings: Settings, interface: Interface | None) -> Interface | No
 
 def is_ipv6_only(settings: Settings, name: str, has_ipv4: bool) -> bool:
     """Return whether DHCPv4 is neither served nor missed on an interface."""
-    return name in settings[schema.IPV6_ONLY_INTERFACES] or not (has_ipv4 or schema.expects_ipv4(settings))
+    return name in settings[schema.IPV6_ONLY_INTERFACES] or not (has_ipv4 or _needs_ipv4(settings, name))
+
+
+def _needs_ipv4(settings: Settings, name: str) -> bool:
+    """An interface that only IPv6 subnets name needs no IPv4 address, unless no other could serve the IPv4 pool."""
+    subnets = [each for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_INTERFACE) == name]
+    is_for_ipv6 = {type(each.get(dhcp.SUBNET_NETWORK)) for each in subnets} == {IPv6Network}
+    return schema.expects_ipv4(settings) and (not is_for_ipv6 or schema.ipv4_interfaces(settings) == (name,))
 
 
 def awaits_ipv6_subnet(settings: Settings, interface: Interface | None) -> bool:
