@@ -108,8 +108,9 @@ def test_clients_keep_what_they_had(lab: ServerLab, tmp_path: Path, server: str)
         everyone = clients(old, (NA,) if server == "dnsmasq" else (NA, PD))
         held = [client.boot() for client in everyone]
         assert [len(each) for each in held] == [len(client.ias) for client in everyone]
-        dynamic = [address.partition("/")[0] for each in held[:-1] for address in each]
-        wait_until(lambda: all(str(IPv6Address(x)) in leases.read_text() for x in dynamic), PATIENCE_S, "the leases")
+        stored = held[:-1] if server == "dhcpd6" else held  # ISC dhcpd writes no lease for a fixed address
+        written = [address.partition("/")[0] for each in stored for address in each]
+        wait_until(lambda: all(str(IPv6Address(x)) in leases.read_text() for x in written), PATIENCE_S, "the leases")
     result = Imported6(tmp_path, {"old.conf": text, "leases": leases.read_text()}, LAN, LAN6)
     for client, had in zip(everyone, held, strict=True):
         before, client.lan = described(client.reply), result
