@@ -19,6 +19,7 @@ MAX_CLIENTS: Final = 65536  # about 20 MB
 MAX_NODES: Final = 4096
 PAUSE_FACTOR: Final = 4  # pause between rounds, as a multiple of the last round's duration
 MIN_PAUSE_S: Final = 1.0
+QUICK_CLIENTS: Final = 2000  # a larger round keeps its pause after an edit, or each edit of a series would wait for it
 RESULT_TTL_S: Final = 120.0  # without a request
 
 
@@ -105,7 +106,8 @@ class LeaseQuery:
         ``version``: of the shared configuration. An edit outdates the result, whose host names follow the reservations.
         """
         self._requested_at = now
-        if self._open or (now < self._paused_until and version == self._version):
+        is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
+        if self._open or (now < self._paused_until and not (is_quick and version != self._version)):
             return
         self._began_at, self._version = now, version
         self._clients, self._missing, self._is_cut = {}, {}, False
