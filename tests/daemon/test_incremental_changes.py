@@ -10,6 +10,7 @@ from dataclasses import fields, replace
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,6 +21,7 @@ from test_shared_reservations import pass_time, reserved, restart
 from ddhcp.core import dotted
 from ddhcp.core.host_table import HostTable
 from ddhcp.core.state.address_plan import AddressPlan
+from ddhcp.daemon.cluster import dispatcher
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.daemon.shared_config import dual_stack, manager
@@ -204,7 +206,10 @@ def lines_run(action: Callable[[], object]) -> int:
 
 
 @pytest.mark.slow
-def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(tmp_path: Path) -> None:
+def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(tmp_path: Path, monkeypatch) -> None:
+    # The daemons draw the times of their periodic comparisons, each of which adds thousands of lines.
+    seeds = iter(range(100))
+    monkeypatch.setattr(dispatcher, "random", SimpleNamespace(Random=lambda: random.Random(next(seeds))))
     cluster = Cluster()
     for number in range(3):
         restart(cluster, number, tmp_path / f"store{number}")

@@ -64,6 +64,7 @@ def test_interface_attributes_and_addresses_are_read(netlink: IPRoute) -> None:
 
 def test_an_interface_without_addresses(netlink: IPRoute) -> None:
     index = make_pair(netlink)
+    wait_until(lambda: (interface := get_interface("edge0")) and interface.link_local, 10, "the link-local address")
     netlink.flush_addr(index=index)
     found = get_interface("edge0")
     assert found is not None
