@@ -188,6 +188,8 @@ def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site:
     wait(lambda: all("learning-ended" in node.read_log() for node in nodes), "both servers")
     clients: dict[Client, tuple[str, str]] = {}
     add_replicated_clients(3, 4)
+    # The claims that these clients caused end meanwhile. Version 0.4 waits a lead time for one that meets its stop.
+    wait_for_renewals(clients, time.monotonic())
     for server in SERVERS:
         assert "subnet_redundancy" not in api(nodes[server], "status"), "the released daemon is running"
         nodes[server].stop()
