@@ -27,7 +27,7 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 
 .PHONY: bench-setup evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: compiled test-logic test-namespaces test-all test-slow test-network test-emulated test-packages test-compiled
+.PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -118,15 +118,8 @@ demo: venv ## watch a client keep its address while it roams through a mesh of t
 
 test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
 	@tools/unpack test
-	@$(MAKE) --no-print-directory --jobs 2 test-logic test-namespaces
-
-# These two run side by side. The second mostly waits for timers, and gets the processors first when it needs them.
-test-logic:
-	@nice $(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
-
-test-namespaces:
-	@report=$$($(AS_ROOT) $(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS) 2>&1); \
-		status=$$?; printf '\n%s\n' "$$report"; exit $$status
+	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
+	@$(AS_ROOT) $(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
 
 test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
 
