@@ -43,12 +43,15 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
     assert address.startswith(("10.0.4.", "10.0.5.", "10.0.6.", "10.0.7."))
     assert mesh.event(client).server == "10.0.0.1"
 
-    # Otherwise udhcpc would succeed by rebinding.
-    no_broadcasts = "chain in { type filter hook input priority 0; ip daddr 255.255.255.255 drop; }"
-    run(mesh.network.require_realm(0), f"nft 'table ip test {{ {no_broadcasts}; }}'")
-    seen = len(mesh.clients.events(client))
-    mesh.clients.renew(client)
-    assert mesh.wait_for_event(client, ["RENEW"], PATIENCE_S, seen).address == address
+    def renews_by_unicast():
+        log, seen = mesh.clients.directory(client) / "log", len(mesh.clients.events(client))
+        before = len(log.read_text())
+        mesh.clients.renew(client)
+        assert mesh.wait_for_event(client, ["RENEW"], PATIENCE_S, seen).address == address
+        return "broadcasting" not in log.read_text()[before:]
+
+    # udhcpc misses a reply that arrives before it has closed its sending socket, and then rebinds.
+    assert any(renews_by_unicast() for _ in range(5))
     assert NEXT_NODE_MAC in run(mesh.clients.namespace(client), "ip neighbour show 10.0.0.1")
 
     mesh.clients.release(client)
