@@ -31,6 +31,11 @@ def _is_not_on_link(found: Difference) -> bool:
     return _kind(found) == "REQUEST" and is_foreign and found.outcome.facts.get(f"{_ia(found)} status") == "NotOnLink"
 
 
+def _withdraws_without_status(found: Difference) -> bool:
+    is_unserved = found.fact.endswith(" status") and found.theirs in ("NoAddrsAvail", "NoPrefixAvail")
+    return is_unserved and found.ours == "none" and found.outcome.facts.get(f"{_ia(found)} withdraws") is True
+
+
 def _follows_length_hint(found: Difference) -> bool:
     def without_lengths(kinds: list[str]) -> list[str]:
         return [each.partition(" /")[0] for each in kinds]
@@ -105,6 +110,7 @@ DELIBERATE = (
     Deliberate("A relay agent forwards from a link without a subnet", _is_silent_on_unknown_link),
     Deliberate("The status of a whole Release or Decline", _reports_success),
     Deliberate("A Request names an address of another link", _is_not_on_link),
+    Deliberate("A lease is withdrawn, and no other is free", _withdraws_without_status),
     Deliberate("A client names a prefix length", _follows_length_hint),
     Deliberate("A client solicits or requests its lease after an edit", _has_new_lifetimes),
     Deliberate("A Reply has waited for another IA", _has_waited),
