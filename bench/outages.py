@@ -213,8 +213,10 @@ def sync_cable(pair: Pair) -> Result:
 def full_disk(pair: Pair) -> Result:
     """One server's disk is full; new clients arrive."""
     clients = populate(pair, 10)
-    for _ in range(8):  # use up the last page of an append-only lease file
+    for turn in range(8):  # use up the last page of an append-only lease file
         pair.fill_disk(0)
+        for number, client in enumerate(clients):
+            client.hostname = b"host-%d-%d" % (number, turn)  # or Kea would answer from its cache, and not write
         pair.rebind(clients, 1)
 
     def served(new: Sequence[DhcpClient], timeout_s: float) -> list[DhcpClient]:

@@ -80,7 +80,7 @@ class DhcpClient(LeaseClient[ServerReply]):
         self.wants_broadcasts = broadcast
         self.outbox: list[bytes] = []
         self.changes: list[LeaseChange] = []
-        self._hostname = hostname
+        self.hostname = hostname
         self._server_mac = c.BROADCAST_MAC
         self._wake_at = math.inf
 
@@ -126,7 +126,7 @@ class DhcpClient(LeaseClient[ServerReply]):
         return min(delay_s, self.lease_ends_at - now) if self.address else delay_s
 
     def extra_options(self) -> dict[int, bytes]:
-        hostname = {c.OPT_HOSTNAME: self._hostname} if self._hostname else {}
+        hostname = {c.OPT_HOSTNAME: self.hostname} if self.hostname else {}
         return {c.OPT_PARAMETER_LIST: _PARAMETERS, **hostname}
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
