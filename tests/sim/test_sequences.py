@@ -25,6 +25,7 @@ HARD = [
     ("cable", "stop0 retire@1 cut-sync start-blocked0"),
     ("one-link", "stop-all time start0 crash0"),
     ("one-link", "stop-all time start-behind0"),
+    ("routed", "stop0 retire@1 reserve stop1"),
 ]
 
 

@@ -177,7 +177,7 @@ class Node:
         # Also with an empty store, which may have been lost.
         context.previous_claims_until = now + self._ownership.longest_claim_s
         if event.node is not None:
-            components.data_loss.restore(event.node)
+            components.data_loss.restore(event.node, event.replica_sets)
             context.has_partner = event.node.has_partner
             components.standing.restore(event.node)
             if not context.link_up:

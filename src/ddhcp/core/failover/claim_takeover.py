@@ -53,9 +53,7 @@ class ClaimTakeover(Component):
             joined_at = block.announced_at + QUIET_S if replicas.peers else -math.inf
             return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=joined_at)
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
-        # This node drops the block and restarts; to the partner that returns, that looks like a lost disk.
-        lacks_partner = any(peer.partner_address and peer.is_unreachable for peer in replicas.peers)
-        if is_allocator or lacks_partner or not leases.is_vacant(index):
+        if is_allocator or not leases.is_vacant(index):
             return math.inf
         # Right after joining, messages in flight would make this node join again.
         return now + RESCAN_S if self._channels.has_undelivered(replicas) else replicas.joined_at + QUIET_S

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import logging
 import math
+from collections.abc import Iterable
 from typing import Final
 
 from ..authority.standing import Standing
 from ..effects import SaveNode
-from ..records import StoredNode
+from ..records import StoredNode, StoredReplicaSet
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF
@@ -25,11 +26,14 @@ class DataLoss(Component):
         self._standing = standing
         self._sequence = self._started_with = 0
         self._advanced_at = self._detected_at = -math.inf
+        self._lost_before = -math.inf  # the latest loss that an earlier process has detected
         self._has_written = True
 
-    def restore(self, node: StoredNode) -> None:
+    def restore(self, node: StoredNode, replica_sets: Iterable[StoredReplicaSet]) -> None:
         """Resume the stored commit sequence number, by which a rolled-back lease store is detected."""
         self._sequence = self._started_with = node.sequence
+        own = (x for stored in replica_sets for x in stored.members if x.node == SELF and not x.is_cleared)
+        self._lost_before = max((x.lost_at for x in own if x.lost_at is not None), default=-math.inf)
 
     def row(self) -> SaveNode:
         """Return the lease store write that persists this node's identity and commit sequence number."""
@@ -63,8 +67,11 @@ class DataLoss(Component):
         return now < self._detected_at + RELEARNING_S
 
     def lost_by(self) -> float:
-        """Return the latest instant at which this node can have lost records: its start, or a detected rollback."""
-        return max(self._context.started_at, self._detected_at)
+        """Return the latest instant at which this node can have lost records.
+
+        A store without a commit sequence has never been used with a peer, so it may replace one that was lost.
+        """
+        return max(self._detected_at, self._lost_before if self._started_with else self._context.started_at)
 
     def recover(self, now: float) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""

@@ -165,13 +165,15 @@ class SyncReceiver(Component):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
+        lost_at = self._data_loss.lost_by()
+        is_intact = lost_at + with_margin_s(self._times.longest_s(index)) < now
         if is_relearning:
             sets.join(replicas, SELF, now)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
-            lost_at = self._data_loss.lost_by()
-            is_intact = sets.was_dropped(replicas) or lost_at + with_margin_s(self._times.longest_s(index)) < now
             sets.join(replicas, SELF, None if is_intact else lost_at)
             sets.note_intact(replicas, SELF, is_intact)
+        if is_intact and not is_relearning:  # it has refused or dropped the block, which loses no lease
+            sets.clear(replicas, SELF)
         sets.resynchronise(replicas, now)
         return replicas
 

@@ -26,7 +26,6 @@ DOWN: Final = 2
 
 NOBODY: Final = NodeIdentity(bytes(16))  # the founder of a set that holds reserved addresses of an unclaimed block
 SYNC_WAIT_S: Final = 1.0  # renewals wait this long for the first comparison; allocation waits until it ends
-MAX_DROPPED: Final = 4096  # blocks that this node remembers having dropped; the oldest is forgotten
 _MAX_ROUND: Final = 0xFFFF
 
 
@@ -127,7 +126,6 @@ class ReplicaSets:
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
-        self._dropped: dict[tuple[BlockIndex, int], None] = {}  # by block and epoch
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -232,17 +230,10 @@ class ReplicaSets:
     def drop(self, index: BlockIndex) -> None:
         """Remove an address block and its lease records from memory and from the store."""
         replicas = self._sets.pop(index)
-        if len(self._dropped) >= MAX_DROPPED:
-            del self._dropped[next(iter(self._dropped))]
-        self._dropped[index, replicas.epoch] = None
         replicas.members.clear()
         self._index(replicas)
         self._context.effects.append(ForgetReplicaSet(index))
         self._context.effects.extend(ForgetLease(address) for address in self._leases.drop_block(index))
-
-    def was_dropped(self, replicas: ReplicaSet) -> bool:
-        """Return whether this process has stored the same set before, and dropped it because nothing depended on it."""
-        return (replicas.index, replicas.epoch) in self._dropped
 
     # --- membership -------------------------------------------------------------------------------
 
