@@ -361,7 +361,7 @@ class Node:
             config = replace(config, policy=before.policy)
         plan = self._leases.plan
         self._context.reconfigure(config)
-        self._components.authority.note_reservations(before.policy, config.policy, now)
+        ended = self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
         if is_edited:
             self._server.configure()
@@ -371,6 +371,7 @@ class Node:
         is_of_hosts = is_edited and config.policy.differs_only_in_plain_hosts(before.policy)
         is_of_hosts = is_of_hosts and replace(config, policy=before.policy) == before
         self._components.on_links_changed(now, self._leases.plan.changed_reservations(plan) if is_of_hosts else None)
+        self._components.ended_reservations.on_ended(ended, now)
         if self._leases.plan.digest != plan.digest:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:

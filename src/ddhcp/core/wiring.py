@@ -54,6 +54,7 @@ from .failover.absences import Absences
 from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
+from .failover.ended_reservations import EndedReservations
 from .failover.first_contact import FirstContact
 from .failover.handover import Handover
 from .failover.own_identity import OwnIdentity
@@ -193,6 +194,7 @@ class Components(State):
         )
         self.first_contact = FirstContact(self, discovery, detector, ownership)
         self.takeover = takeover
+        self.ended_reservations = EndedReservations(self, publisher, unclaimed)
         self.handover = Handover(self, standing, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)
         self.identity = OwnIdentity(

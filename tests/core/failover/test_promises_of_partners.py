@@ -184,6 +184,52 @@ def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresse
     assert not lan.arrive(1, at=a)
 
 
+@pytest.mark.parametrize("history", ["never seen", "released", "leased since"])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_reservation_that_ends_while_the_partner_is_stopped_is_leased_once(lan, a, history, restarts):
+    addresses = range(POOL.prefix + 1, POOL.prefix + SIZE, 9)
+    hosts = dict(enumerate(addresses, 1000))
+    lan.edit(Policy(reservations=tuple(Reservation((mac(x),), address=y) for x, y in hosts.items())))
+    for client in hosts if history == "released" else ():
+        lan.boot(client)
+        lan.release(client)
+    lan.run_for(30)
+    lan.stop(a)
+    lan.run_for(30)
+    for client in hosts if history == "leased since" else ():
+        lan.boot(client)
+    lan.edit(Policy(), at=1 - a)
+    if restarts:
+        lan.stop(1 - a)
+        lan.start(1 - a)
+        notice(lan)
+    lan.run_for(1.1 * LONG_S)
+    assert len(lan.arrive(SIZE)) >= SIZE - len(hosts) - 2 * KEPT
+    lan.partition()
+    lan.start(a)
+    lan.run_for(120)
+    assert {client: lan.boot(client, at=a) and lan.held[client] for client in hosts} == hosts
+
+
+def test_a_server_that_stops_while_it_is_invited_to_a_block_does_not_wait_afterwards(lan, a):
+    lan.stop(a)
+    lan.start(a)
+    lan.nodes[a]._components.sync_receiver.capacity = 0  # it refuses, as in the moment of a stop
+    assert len(lan.arrive(SIZE - 20, at=1 - a)) > KEPT
+    lan.stop(a)
+    lan.start(a)
+    assert (waits(lan, a), lan.phases(1 - a)) == (0, ["normal"])
+
+
+def test_an_ended_reservation_is_free_once_the_partner_knows(lan, a):
+    lan.edit(Policy(reservations=(Reservation((mac(1000),), address=POOL.prefix + 20),)))
+    lan.stop(a)
+    lan.edit(Policy(), at=1 - a)
+    lan.start(a)
+    lan.edit(Policy(), at=a)
+    assert fills_the_range(lan, 0)
+
+
 @pytest.mark.parametrize("is_heard", [False, True], ids=["dead", "sync link cut"])
 def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
     lan.arrive(6)

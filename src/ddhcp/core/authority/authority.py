@@ -221,18 +221,25 @@ class Authority(Component):
 
     # --- reservations -----------------------------------------------------------------------------
 
-    def note_reservations(self, old: Policy, new: Policy, now: float) -> None:
-        """Record when addresses were reserved, as peers that are cut off may still lease them."""
-        for address in new.changed_reservations(old):
+    def note_reservations(self, old: Policy, new: Policy, now: float) -> list[Address]:
+        """Record when addresses were reserved, as peers that are cut off may still lease them.
+
+        Returns the addresses whose reservation was removed, or names another host now.
+        """
+        ended = []
+        if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
+            ended += _reassigned(old.hosts.by_address, new.hosts.by_address)
+        if old.slots is not None and new.slots is not None:
+            ended += _reassigned(old.slots.reserved, new.slots.reserved)
+        self._reserved_at.update(dict.fromkeys(ended, now))
+        for address in sorted(new.changed_reservations(old)):
             if new.reserves(address):
                 self._reserved_at[address] = now
             else:
                 self._reserved_at.pop(address, None)
-        if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
-            self._reserved_at.update(dict.fromkeys(_reassigned(old.hosts.by_address, new.hosts.by_address), now))
-        if old.slots is not None and new.slots is not None:
-            self._reserved_at.update(dict.fromkeys(_reassigned(old.slots.reserved, new.slots.reserved), now))
+                ended.append(address)
         self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
+        return ended
 
     def _was_alike(self, peer: Peer) -> bool:
         """Return whether a peer had this node's configuration when it was last heard."""

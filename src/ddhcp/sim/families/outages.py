@@ -29,7 +29,7 @@ from ..fault import (
 )
 from ..setup import Setup
 from ..topology import Segment
-from .edits import OF_ANYTHING, OF_RANGES, Edit, add_reservation, edits_for, roll_out
+from .edits import OF_ADDRESSES, OF_ANYTHING, Edit, edits_for, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
 BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
@@ -250,7 +250,7 @@ class Script:
     def missed_edit(self) -> None:
         """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
         server, length_s = self._server(), self._length(BELOW_TIMER)
-        version, at = self._edited((*OF_RANGES, add_reservation)), self.at + length_s * self._rng.random()
+        version, at = self._edited(OF_ADDRESSES), self.at + length_s * self._rng.random()
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
         self._outage("crash", server, length_s)
         self._pass(self._length(BELOW_TIMER))
