@@ -22,6 +22,7 @@
 #define BEACON_DEMOTES 9        /* a server allocates nothing while it hears that its partner serves without it */
 #define DEMOTED_RENEWS_OWN 10   /* such a server renews only the leases that it granted last; the others may be stale */
 #define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
+#define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -36,6 +37,7 @@
 
 typedef Server {
     bit runs;
+    byte lease_time = LEAD; /* until the operator raises it to LEASE */
     byte generation;
     bit allocator;
     byte client; /* 0 while the address is free */
@@ -53,6 +55,7 @@ typedef Server {
 }
 
 Server server[2];
+byte known_lease_time = LEAD; /* at the last synchronisation; every server waits at least this long */
 bit is_linked = 1; /* the client link carries beacons */
 
 /* The ground truth, since the last synchronisation. A run is excused once a server has been down for longer than
@@ -91,8 +94,8 @@ inline exchange_beacons() {
         is_excused = is_excused || was_wrong[k] && is_overdue[k];
         if
         :: hears && server[k].partner_down && RULE(BEACON_PROTECTS) ->
-            server[k].takeover_in = LEASE;
-            server[k].ending_in = LEASE
+            server[k].takeover_in = known_lease_time;
+            server[k].ending_in = known_lease_time
         :: else
         fi
     }
@@ -107,7 +110,8 @@ inline first_beacons() {
 
 inline grant() {
     assert(holder_remaining == 0 || holder == own.client);
-    top = (own.is_pending && !is_unlimited -> LEAD : LEASE);
+    top = (RULE(KNOWN_LEASE_TIME) -> known_lease_time : own.lease_time);
+    top = (own.is_pending && !is_unlimited -> LEAD : top);
     printf("%d grants %d ticks to client %d\n", i, top, own.client);
     holder = own.client;
     granter = i;
@@ -130,7 +134,9 @@ inline set_record(new_client) {
 inline synchronise() {
     top = (weight(1) > weight(0) || weight(1) == weight(0) && server[1].client > server[0].client);
     server[top].remaining = larger(server[0].remaining, server[1].remaining);
+    known_lease_time = larger(server[0].lease_time, server[1].lease_time);
     for (k : 0 .. 1) {
+        server[k].lease_time = known_lease_time;
         server[k].allocator = server[top].allocator;
         server[k].client = server[top].client;
         server[k].remaining = server[top].remaining;
@@ -170,8 +176,11 @@ end:
         printf("%d declares its partner down\n", i);
         own.partner_down = 1;
         own.partner_stopped = 0;
-        own.takeover_in = (own.is_unconfirmed && RULE(ABSENT_WAITS_LEASE) -> LEASE : LEAD);
-        own.ending_in = LEASE END
+        own.takeover_in = (own.is_unconfirmed && RULE(ABSENT_WAITS_LEASE) -> known_lease_time : LEAD);
+        own.ending_in = known_lease_time END
+    :: STEP own.runs && own.lease_time < LEASE ->
+        printf("%d gets a longer lease time\n", i);
+        own.lease_time = LEASE END
     :: STEP both_run ->
         printf("%d stops cleanly\n", i);
         synchronise();
@@ -190,7 +199,7 @@ end:
         own.is_private = own.is_private && !RULE(START_ENDS_PRIVACY);
         own.is_late = 0;
         own.has_bound = 1;
-        own.remaining = (own.client -> LEASE : 0); /* the worst that renewal slack or a clock that is behind can do */
+        own.remaining = (own.client -> own.lease_time : 0); /* the worst that renewal slack or a clock that is behind can do */
         first_beacons() END
     od
 }
