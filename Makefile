@@ -16,16 +16,16 @@ SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
 BENCH_ARGS ?=
-# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. The Debian package
-# and its tests need all, and a checkout that has once built for all keeps to that.
-NEEDS_ALL := $(filter deb test-all test-slow test-packages,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
+# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. The packages'
+# tests need all, and a checkout that has once built for all keeps to that.
+NEEDS_ALL := $(filter test-all test-slow test-packages,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
 COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
 
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
 export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 
-.PHONY: bench-setup evaluation flood fuzz kill-test performance
+.PHONY: bench-setup deb-python evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .DEFAULT_GOAL := help
@@ -231,7 +231,12 @@ build/deb.stamp: build/packages.stamp packaging/deb packaging/launcher README.md
 	@for wheel in dist/*.whl; do packaging/deb $$wheel build/pages build/pythons dist || exit; done
 	@touch $@
 
-deb: build/deb.stamp ## build the Debian packages in dist/: compiled for this architecture, and pure Python
+# The package runs under the system's Python, which would ignore what was compiled for another version.
+deb-python: venv
+	@test $(COMPILE_FOR) = all || test "$$($(BIN)/python -V | cut -d. -f1,2)" = "$$(/usr/bin/python3 -V | cut -d. -f1,2)" || \
+		{ echo "$(VENV) has another Python than the package uses; run make clean, then make deb PYTHON=/usr/bin/python3" >&2; exit 1; }
+
+deb: deb-python build/deb.stamp ## build the Debian packages in dist/: pure Python, and compiled for this machine
 
 lock: venv-dev ## bring the lock files up to date with pyproject.toml
 	@printf 'setuptools\nwheel\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \

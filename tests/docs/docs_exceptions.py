@@ -23,7 +23,7 @@ NOT_RUN = {
     "make check": RECURSIVE,
     "make site": CI_BEFORE,
     "make deb": "built before the tests; tests/packaging installs the result",
-    "make deb COMPILE_FOR=own": "compiling takes minutes; the tests install the package for all Pythons",
+    "make deb COMPILE_FOR=all": CI_BEFORE,
     "make wheel": "built before the tests; tests/packaging installs the result",
     "make demo": "tests/testbed/test_demo.py checks each step",
     "make docs": "tests/test_documents.py checks that the generated pages are current",
