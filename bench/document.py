@@ -39,6 +39,8 @@ _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _WAITS = (
     (SINGLE, "burst", "the slowest of 200 clients at once"),
+    (RELAYED, "burst", "the slowest of 200 relayed clients at once"),
+    (IPV6, "burst", "the slowest of 200 DHCPv6 clients at once"),
     (RELAYED, "first", "a new server's first client, behind a relay"),
     (IPV6, "first", "a new server's first DHCPv6 client"),
 )
@@ -111,12 +113,12 @@ def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
     found = _ratio(results, scenario, phase)
     cpu = " / ".join(_both(results, scenario, phase, "server_cpu_us"))
     rates = _both(results, scenario, phase, "per_s")
-    return [scenario.title, *rates, _range(found), str(found.runs if found else 0), verdict(found), cpu]
+    return [scenario.title, *rates, _range(found), verdict(found), cpu]
 
 
 def _comparisons(results: Results, scenarios: Sequence[Scenario], phase: str) -> str:
     rival = PROGRAM_TITLES[scenarios[0].rival]
-    heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "rounds", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
+    heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
     return _table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
 
 
@@ -150,10 +152,13 @@ def _waiting(results: Results) -> str:
 
 
 def _conditions(results: Results) -> str:
-    """Say how idle the machine was, and how many runs do not count."""
+    """Say how many rounds count, how idle the machine was, and how many runs do not count."""
+    found = [_ratio(results, each, "answers" if each.is_dns else "acquire") for each in SCENARIOS.values()]
+    counts = [each.runs for each in found if each] or [0]
+    span = " to ".join(map(str, sorted({min(counts), max(counts)})))
     runs = [run for key in results["runs"] for run in undisturbed(results, key)]
     load = max((run["other_load"] for run in runs if run), default=0)
-    text = f"Other work took at most {100 * load:.0f} % of the machine during a run."
+    text = f"Each ratio is from {span} rounds. Other work took at most {100 * load:.0f} % of the machine during a run."
     failed = sum(each.count(None) for each in results["runs"].values())
     if None in runs:
         text += f" Runs left out: {runs.count(None) - failed} for more load than that, {failed} that did not finish."
@@ -177,8 +182,7 @@ def _variants(results: Results) -> str:
             return _median(results, f"{SINGLE.name} {program}", *path)
 
         new, renewals = (
-            [figure(phase, "per_s"), "1" if program == KEA else _range(_ratio(results, SINGLE, phase, program))]
-            for phase in ("acquire", "renew")
+            [figure(phase, "per_s"), _range(_ratio(results, SINGLE, phase, program))] for phase in ("acquire", "renew")
         )
         return [
             PROGRAM_TITLES[program],
@@ -189,7 +193,7 @@ def _variants(results: Results) -> str:
         ]
 
     heads = ["new clients /s", "ratio to Kea", "CPU µs each", "renewals /s", "ratio to Kea", "slowest of a burst, ms"]
-    return _table(["one server", *heads], map(row, (KEA, DDHCP, *SINGLE.variants)))
+    return _table(["one server", *heads], map(row, (DDHCP, *SINGLE.variants)))
 
 
 def _others(results: Results) -> str:
@@ -208,10 +212,10 @@ def _management(results: Results) -> str:
         "explain": "`explain` a client",
         "explain_absent": "`explain` a reserved host without a lease",
         "first_rows": "the request for the dashboard's first rows",
-        "browser_clients": "the dashboard in Chromium, until the first clients",
-        "browser_reservations": "the dashboard in Chromium, until the first reservations",
+        "browser_clients": "Chromium: clients",
+        "browser_reservations": "Chromium: reservations",
         **{
-            f"browser_{name}": f"the dashboard in Chromium, until the first rows of the page {name.title()}"
+            f"browser_{name}": f"Chromium: {name.title()}"
             for name in ("overview", "subnets", "servers", "changes")
         },
         "import": "`reserve --import` of all reservations",
@@ -273,6 +277,8 @@ def _where_kea_leads(results: Results) -> str:
             if (found := _ratio(results, each, phase)) and found.median < 1
         ]
         leads += [f"{what} per second ({'; '.join(slower)} times Kea's rate)"] * bool(slower)
+    if (ramp := _ratio(results, SINGLE, "ramp")) and ramp.median < 1:
+        leads.append(f"the first 1.5 s of a rush, which the table leaves out ({_times(ramp.median)} times Kea's rate)")
     for each, case, what in _WAITS:
         ours, theirs = (spread(_values(results, f"{each.name} {x}", case, "slowest_ms")) for x in (DDHCP, KEA))
         if ours and theirs and ours.median > theirs.median:

@@ -56,9 +56,9 @@ def write(tmp_path):
 @pytest.mark.parametrize(
     ("rates", "row"),
     [
-        ((1200, 2000, 1500), "1,500 | 1,000 | 1.50 (1.20 to 2.0) | 3 | faster | 67 / 100"),
-        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | 3 | a tie"),
-        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | 3 | slower"),
+        ((1200, 2000, 1500), "1,500 | 1,000 | 1.50 (1.20 to 2.0) | faster | 67 / 100"),
+        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | a tie"),
+        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | slower"),
     ],
 )
 def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...], row: str) -> None:
@@ -69,13 +69,17 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     found = complete()
     for run in found["runs"]["ipv6 ddhcp"]:
         run["acquire"] = {"per_s": 500}
+    for ours, theirs in zip(found["runs"]["single ddhcp"], found["runs"]["single kea"], strict=True):
+        ours["ramp"], theirs["ramp"] = {"per_s": 400}, {"per_s": 1000}
     status, page = write(found)
     assert status == 0
     assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
     assert "| one server in pure Python | 2,000 (2.0 " in page
-    assert "Kea is ahead in: * new clients per second (DHCPv6, one server: 0.50 times Kea's rate) * the slowest" in page
+    assert "Kea is ahead in: * new clients per second (DHCPv6, one server: 0.50 times Kea's rate) * the first" in page
     assert "first client, behind a relay (4 ms against 250 ms)" in page
-    assert "Other work took at most 2 % of the machine" in page
+    assert "the slowest of 200 relayed clients at once (4 ms against 250 ms)" in page
+    assert "the first 1.5 s of a rush, which the table leaves out (0.40 times" in page
+    assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
 @pytest.mark.parametrize(
@@ -100,12 +104,12 @@ def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
     found = complete()
     found["runs"]["pair ddhcp"].append({"other_load": 0.5, "acquire": {"per_s": 1}})
     found["runs"]["pair kea"].append({"other_load": 0.0, "acquire": {"per_s": 1000}})
-    assert "| a pair | 2,000 | 1,000 | 2.0 (2.0 to 2.0) | 3 | faster" in report(found)
+    assert "| a pair | 2,000 | 1,000 | 2.0 (2.0 to 2.0) | faster" in report(found)
     assert "Runs left out: 1 for more load" in write(found)[1]
 
 
 def test_a_row_without_results_is_marked_not_measured() -> None:
-    assert "| a pair | not measured | not measured | not measured | 0 |" in report(results(1000))
+    assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
 def test_errors_are_named() -> None:
