@@ -43,14 +43,15 @@ def replace_generated(path: Path, *texts: str) -> str:
 
 def events() -> str:
     """Generate docs/events.md. A field that several events share is explained once, above the tables."""
-    uses = Counter(field for event in EVENTS for field in _split_fields(event)[1].items())
+    groups = [*FIELD_SETS.values(), *(_split_fields(event)[1] for event in EVENTS)]
+    uses = Counter(field for group in groups for field in group.items())
     usual: dict[str, str] = {}
     for (name, meaning), count in uses.most_common():
         if count > 1:
             usual.setdefault(name, meaning)
     lines = ["## Common fields\n"]
-    lines += [f"* *{name}* stands for {_fields(fields, {})}." for name, fields in FIELD_SETS.items()]
-    lines += [f"* Unless a row says otherwise, {_fields(dict(sorted(usual.items())), {})}."]
+    lines += [f"* Unless stated otherwise, {_fields(dict(sorted(usual.items())), {})}."]
+    lines += [f"* *{name}* stands for {_fields(fields, usual)}." for name, fields in FIELD_SETS.items()]
     for level, title in _LEVELS.items():
         lines += [f"\n## Level {title}\n", "| event | meaning | fields |", "| --- | --- | --- |"]
         lines += [_event_row(event, usual) for event in EVENTS if max(event.levels) == level]

@@ -13,7 +13,6 @@ from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
 SIZES = (10, 100, 1000)  # of the whole grid
 LOSSES = (0.0, 0.1, 0.3)
 _COLUMNS = (
-    ("packets lost", "loss", "{:.0%}"),
     ("messages per lease", "messages_per_allocation", "{:.1f}"),
     ("latency, s", "latency_p50_s", "{:.3f}"),
     ("idle packets/s", "idle_packets_per_s", "{:.2f}"),
@@ -107,10 +106,11 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
 
 def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
     """Write docs/evaluation.md. ``campaign``: the lines about simulations with random faults."""
+    losses = cell_text([m.loss for m in results], "{:.0%}")
     lines = [
         _INTRODUCTION,
         *([_LARGE_SWARMS] if any(m.nodes >= LARGE for m in results) else []),
-        f"Each cell gives the range over all rates of loss, and over {_seeds(results)}.", "",
+        f"Each cell gives the range over packet losses of {losses}, and over {_seeds(results)}.", "",
         "| nodes | clients | kind | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
         "| --- | --- | --- |" + " --- |" * len(_COLUMNS),
     ]  # fmt: skip
@@ -119,7 +119,7 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
         cells.setdefault((m.nodes, m.clients, "ddhcp" if m.kind == "ours" else m.kind), []).append(m)
     for (nodes, clients, kind), cell in sorted(cells.items()):
         texts = [cell_text([getattr(m, field) for m in cell], form) for _, field, form in _COLUMNS]
-        lines.append(f"| {nodes} | {clients:,} | {kind} |  " + " | ".join(texts) + " |")
+        lines.append(f"| {nodes} | {clients:,} | {kind} | " + " | ".join(texts) + " |")
     lines += ["", *(f"![{name}](images/{stem}.svg)\n" for stem, name in PLOTS), *campaign]
     path.write_text("\n".join(lines).rstrip() + "\n")
 
