@@ -214,10 +214,7 @@ def _management(results: Results) -> str:
         "first_rows": "the request for the dashboard's first rows",
         "browser_clients": "Chromium: clients",
         "browser_reservations": "Chromium: reservations",
-        **{
-            f"browser_{name}": f"Chromium: {name.title()}"
-            for name in ("overview", "subnets", "servers", "changes")
-        },
+        **{f"browser_{name}": f"Chromium: {name.title()}" for name in ("overview", "subnets", "servers", "changes")},
         "import": "`reserve --import` of all reservations",
     }
     leases, hosts = (_median(results, "management", name) for name in ("leases", "reservations"))

@@ -17,6 +17,11 @@ from ddhcp.testbed.mesh import Mesh
 PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules
+# Every worker imports all the tests that it collects, which takes longer than most tests in namespaces.
+WITHOUT_NAMESPACES = {
+    Path(__file__).parent / name
+    for name in ("core", "ctl", "dhcp", "dhcp6", "fuzz", "plan", "scenarios", "sim", "swarm")
+}
 
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
 hypothesis.settings.load_profile("busy-machine")
@@ -28,9 +33,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    is_only_netns = config.option.markexpr in ("slow and netns", "not slow and netns")
+    return True if is_only_netns and collection_path in WITHOUT_NAMESPACES else None
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     if "isolated" in getattr(item, "fixturenames", ()):
         item.add_marker("netns")
+    if item.get_closest_marker("netns") and not WITHOUT_NAMESPACES.isdisjoint(item.path.parents):
+        raise pytest.UsageError(f"{item.nodeid} would never run; remove its directory from WITHOUT_NAMESPACES")
 
 
 def pytest_collection_finish() -> None:

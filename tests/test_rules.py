@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -15,7 +16,8 @@ RFC_SECTIONS = {rule: sections.split(", ") for rule, _, sections in ROWS if sect
 UNTESTED = {"F7"}  # not supported
 
 
-def _tests() -> dict[str, str]:
+@cache
+def sources() -> dict[str, str]:
     """Return each test's source by name, except the simulator's, whose invariants are also numbered I1 to I11."""
     found: dict[str, str] = {}
     for path in HERE.rglob("test_*.py"):
@@ -30,14 +32,14 @@ def _tests() -> dict[str, str]:
     return found
 
 
-TESTS = _tests()
-
-
-def covering_tests(rule: str) -> list[str]:
-    """Return the tests that cite a rule in their name (test_a1_...) or body."""
-    by_name = re.compile(rf"_{rule.lower()}(_|$)")
-    by_text = re.compile(rf"\b{rule}\b")
-    return [name for name, source in TESTS.items() if by_name.search(name) or by_text.search(source)]
+@cache
+def covering_tests() -> dict[str, set[str]]:
+    """Return, for each rule, the tests that cite it in their name (test_a1_...) or body."""
+    found: dict[str, set[str]] = {}
+    for name, source in sources().items():
+        for rule in (*re.findall(r"_([A-Z]\d+)(?=_|$)", name.upper()), *re.findall(r"\b[A-Z]\d+\b", source)):
+            found.setdefault(rule, set()).add(name)
+    return found
 
 
 def test_rule_numbers_are_unique() -> None:
@@ -46,12 +48,12 @@ def test_rule_numbers_are_unique() -> None:
 
 
 def test_every_rule_is_covered_by_a_test() -> None:
-    assert {rule for rule, *_ in ROWS if not covering_tests(rule)} == UNTESTED
+    assert {rule for rule, *_ in ROWS if rule not in covering_tests()} == UNTESTED
 
 
 @pytest.mark.parametrize("rule", RFC_SECTIONS)
 def test_a_rules_tests_cite_its_rfc_sections(rule: str) -> None:
-    text = "\n".join(TESTS[name] for name in covering_tests(rule))
+    text = "\n".join(sources()[name] for name in covering_tests()[rule])
     assert [each for each in RFC_SECTIONS[rule] if not re.search(rf"{re.escape(each)}(?!\d|\.\d)", text)] == []
 
 
@@ -68,5 +70,5 @@ def test_each_kea_test_has_a_counterpart_or_a_reason() -> None:
     assert len(rows) > 30
     for name, here in rows:
         counterparts = re.findall(r"`(test_\w+)`", here)
-        assert set(counterparts) <= TESTS.keys(), name
+        assert set(counterparts) <= sources().keys(), name
         assert counterparts or here.startswith(("none: ", "the same: ")), name

@@ -52,6 +52,7 @@ def queries(draw: st.DrawFn, name: str, kind: str) -> dns.message.Message:
     return query
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_every_spelling_gets_the_current_answer(data: st.DataObject) -> None:
     zones, labels = make_zones(), {}

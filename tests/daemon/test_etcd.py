@@ -132,6 +132,7 @@ def granted_s(etcd: Etcd, key: str) -> int:
     return int(etcd.cluster.call("lease/timetolive", {"ID": etcd.get(key).lease})["grantedTTL"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_applied", [False, True], ids=["request-lost", "response-lost"])
 def test_the_reported_ttl_is_confirmed_whichever_request_fails(
     etcd: Etcd, is_applied: bool, monkeypatch: pytest.MonkeyPatch

@@ -298,6 +298,7 @@ def test_a_stale_control_socket_does_not_prevent_a_restart(make_mesh: Callable[[
 # -- the documented command lines --------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_the_documented_command_lines_work(make_mesh: Callable[[int], Mesh]) -> None:
     """``srv-start 0 ./ddhcp -t 3`` in a checkout, then ``dhclient -sf /dev/null -d -v clt0`` in the main namespace."""
     mesh = make_mesh(1)

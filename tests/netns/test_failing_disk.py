@@ -187,6 +187,7 @@ def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[P
     assert site.has_all_leases()
 
 
+@pytest.mark.slow
 def test_a_database_found_damaged_at_the_start_is_set_aside(disk: Path, tmp_path: Path) -> None:
     tally = Tally()
     with realms():

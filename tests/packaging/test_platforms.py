@@ -121,6 +121,7 @@ def test_the_newest_python(tmp_path: Path) -> None:
     lease_an_address([str(built("newest-python")), "-s", "-c", FROM_SOURCE], tmp_path)
 
 
+@pytest.mark.slow
 def test_a_python_without_memfd_and_pidfd(tmp_path: Path) -> None:
     remove = "import os; [vars(os).pop(name, 0) for name in ('memfd_create', 'pidfd_open', 'MFD_CLOEXEC')]; "
     lease_an_address([sys.executable, "-c", remove + FROM_SOURCE], tmp_path)

@@ -54,6 +54,7 @@ def test_in_a_full_pool_every_address_is_leased_before_all_clients_are_replaced(
     assert before.isdisjoint(client.chaddr for client in simulation.clients.values())
 
 
+@pytest.mark.slow
 def test_a_late_link_causes_duplicates_unless_a_lone_node_keeps_listening() -> None:
     def violated(lone_start_s: float) -> set[str]:
         runs = (simulate("late-link", seed, nodes=3, lone_start_s=lone_start_s) for seed in range(3))
@@ -68,6 +69,7 @@ def test_roaming_clients_move_to_three_nodes() -> None:
     assert {client.host.number for client in simulation.clients.values() if client.host is not None} == {0, 1, 2}
 
 
+@pytest.mark.slow
 def test_nodes_with_more_clients_than_addresses_borrow_from_peers() -> None:
     lent = 0
     for seed in range(5):
@@ -98,6 +100,7 @@ def test_a_freeze_stops_the_boot_clock_but_not_the_wall_clock() -> None:
         assert wall_after - wall_before == pytest.approx(freeze.until - freeze.at)
 
 
+@pytest.mark.slow
 def test_a_partitioned_owner_reassigns_a_former_clients_address() -> None:
     """This depends on address selection, so it need not happen for every seed."""
     taken = 0
@@ -112,6 +115,7 @@ def test_a_partitioned_owner_reassigns_a_former_clients_address() -> None:
     assert taken >= 2
 
 
+@pytest.mark.slow
 def test_a_failing_run_prints_the_command_that_reproduces_it(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--family full --nodes 2 --without durable-store --without promise --seed 3 --json /dev/null --quiet"
     assert main(arguments.split()) == 1

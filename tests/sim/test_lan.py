@@ -93,6 +93,7 @@ def test_a_failure_that_status_does_not_show_is_reported() -> None:
     assert "I18" in run(simulation).invariants()
 
 
+@pytest.mark.slow
 def test_slow_disks_neither_shorten_renewals_nor_cause_a_retransmission_storm() -> None:
     quick, slow = run(pair(commit_s=0.005)), run(pair(commit_s=0.5))
     assert slow.violations == []
@@ -108,6 +109,7 @@ def test_a_message_storm_ends_the_run() -> None:
     assert report.ended_at < END
 
 
+@pytest.mark.slow
 def test_peer_down_gives_the_survivor_the_rest_of_the_range() -> None:
     def served(*faults: Fault) -> int:
         simulation = pair(DEATH, *faults, arrive(5000.0, *range(5, 20)), lan=NEVER)
@@ -117,6 +119,7 @@ def test_peer_down_gives_the_survivor_the_rest_of_the_range() -> None:
     assert served() < served(Fault(PEER_DOWN, 4000.0, 4000.0, (0,))) == 19
 
 
+@pytest.mark.slow
 def test_a_long_split_gives_duplicates_only_with_the_peer_down_timer() -> None:
     small = replace(SEGMENT, addresses=range(NET + 100, NET + 112))
     faults = Fault(SPLIT, 3000.0, END, (0,)), arrive(15_000.0, *range(5, 20))

@@ -103,6 +103,7 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_upgrade(release: str,
     assert figures.kept == figures.moved > 100
 
 
+@pytest.mark.slow
 def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
     figures = roam_during_restarts(FORGETFUL)
     assert figures.kept == figures.moved > 100

@@ -13,6 +13,7 @@ def test_every_remedy_has_a_script() -> None:
     assert {scenario.remedy for scenario in SCENARIOS} == set(REMEDY_NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: f"{scenario.name}-{scenario.remedy}")
 def test_a_scenario_fails_only_without_its_remedy(scenario: Scenario) -> None:
     assert scenario.fails(has_remedy=False), "the simulator does not find the failure"

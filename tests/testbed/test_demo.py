@@ -46,6 +46,7 @@ def test_the_demo_succeeds_with_each_real_client(isolated: None, client: str) ->
         assert set(netlink.links()) == {"lo"}
 
 
+@pytest.mark.slow
 def test_the_demo_needs_neither_root_nor_a_dhcp_client(isolated: None) -> None:
     result = run(*WITHOUT_ROOT, str(ROOT / "network-test"), "demo", "--client", "builtin")
     assert result.returncode == 0, result.stdout + result.stderr

@@ -247,6 +247,7 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.slow
 def test_commands_from_net_init_to_net_stop(net: Network) -> None:
     assert run("net-init", "2").returncode == 0
     assert run("net-init", "2").returncode == 0
@@ -258,6 +259,7 @@ def test_commands_from_net_init_to_net_stop(net: Network) -> None:
     assert_nothing_left()
 
 
+@pytest.mark.slow
 def test_a_node_is_stopped_by_its_realm(net: Network) -> None:
     net.ensure(2)
     assert run("srv-stop", "0").stdout == "realm 0: no node was running\n"
@@ -332,6 +334,7 @@ def run_without_root(runtime: Path, *arguments: str) -> subprocess.CompletedProc
     )
 
 
+@pytest.mark.slow
 def test_without_root_the_network_lives_between_commands(isolated: None, tmp_path: Path) -> None:
     before = links()
     refused = run_without_root(tmp_path, "status")

@@ -50,6 +50,7 @@ def test_resumed_replicas_do_not_allocate_under_another_claim(suspended, idle_s,
     assert swarm.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10, 20))
 def test_nodes_that_compete_for_the_last_blocks_use_them_all(seed):
     """Two claimants can each get the consent of one arbiter."""

@@ -52,7 +52,9 @@ def test_a_death_is_noticed_within_15_seconds(lease_s):
 
 
 @either
-@pytest.mark.parametrize(("lease_s", "heartbeat_s"), [(20, 5), (LEASE_S, 60), (7 * 86400, 6000)])
+@pytest.mark.parametrize(
+    ("lease_s", "heartbeat_s"), [(20, 5), (LEASE_S, 60), pytest.param(7 * 86400, 6000, marks=pytest.mark.slow)]
+)
 def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s):
     lan = VirtualLan(lease_time_s=lease_s, heartbeat_s=heartbeat_s)
     clients = lan.arrive(8)

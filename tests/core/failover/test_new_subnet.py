@@ -48,6 +48,7 @@ class GrowingLan(VirtualLan):
         return self.nodes[number].subnets.views(self.now)[-1].free_here
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_either_server_serves_a_new_range_alone_soon_after_its_claim(seed):
     """The balancing of the previous range must not delay that of the next."""

@@ -243,6 +243,7 @@ def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
     assert served[-1] == (0 if mode == NEVER else 15)  # with "never", a client may have changed sides
 
 
+@pytest.mark.slow
 def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
     lan.arrive(6)
     lan.stop(a)

@@ -156,6 +156,7 @@ def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(l
         lan.run_for(0.4 * lease_s)
 
 
+@pytest.mark.slow
 @every_setup
 def test_one_of_three_stops_and_then_another(lan, a, lease_s):
     staying = lan.arrive(9)
@@ -229,6 +230,7 @@ def test_a_restart_does_not_end_the_wait_for_the_partner(lan, a):
     assert not lan.arrive(1)
 
 
+@pytest.mark.slow
 @every_setup
 def test_two_stale_servers_of_three_wait_for_the_one_that_carried_on(lan, a):
     lan.arrive(3)
@@ -249,6 +251,7 @@ def test_two_stale_servers_of_three_wait_for_the_one_that_carried_on(lan, a):
 # --- a full disk ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_setup
 def test_a_server_that_cannot_commit_is_no_worse_than_a_dead_one(lan, a, lease_s, mode):
     staying = lan.arrive(6)
@@ -519,6 +522,7 @@ def test_a_server_that_returns_alone_confirms_an_expired_lease_only_after_its_wa
     assert lan.reboot([client]) == {300}
 
 
+@pytest.mark.slow
 def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
     lan = VirtualLan(pool=POOL, lease_time_s=7 * 86400, peer_down_after_s=86400, heartbeat_s=60_000, lead_time_s=7200)
     lan.arrive(4)
@@ -579,6 +583,7 @@ def test_a_server_that_was_stopped_learns_the_renewals_that_it_missed():
     assert not lan.logged("lease-expired")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("partner_restarts", [False, True])
 def test_a_block_that_was_released_after_a_backup_is_usable_after_the_lead_time_of_its_restore(partner_restarts):
     lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))

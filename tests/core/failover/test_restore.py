@@ -55,6 +55,7 @@ def with_rows(rows: list[StoredLease]) -> Node:
     return started(e.Start(tuple(StoredBlock(index, NOW + 100) for index in RESUMED), tuple(rows)))
 
 
+@pytest.mark.slow
 @given(rows=ROWS)
 def test_unexpired_bindings_in_own_blocks_are_restored(rows: list[StoredLease]) -> None:
     node = with_rows(rows)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core.membership.claim_sync import REQUESTS_PER_ROUND
 from support.virtual_swarm import VirtualSwarm
 
 
+@pytest.mark.slow
 def test_nodes_that_ask_together_share_one_round_of_requests():
     swarm = VirtualSwarm(60, NodeConfig(Pool(0x0A000000, 16, 32), serves_clients=False))
     swarm.run_for(10)

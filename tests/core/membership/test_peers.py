@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+import pytest
+
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS, MAX_PEERS
@@ -200,6 +202,7 @@ def test_an_extension_message_from_a_presumed_classic_peer_triggers_a_hello() ->
     assert triggers_hello(swarm, extension)
 
 
+@pytest.mark.slow
 def test_a_simultaneous_boot_needs_few_hellos_per_node() -> None:
     swarm = HelloRecorder(30)
     swarm.run_for(20)
@@ -208,6 +211,7 @@ def test_a_simultaneous_boot_needs_few_hellos_per_node() -> None:
         assert [peer.is_ddhcp for peer in node._peers] == [True] * 29
 
 
+@pytest.mark.slow
 def test_a_new_node_gets_unicast_hello_replies_with_jitter() -> None:
     swarm = HelloRecorder(30)
     swarm.run_for(20)

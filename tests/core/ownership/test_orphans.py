@@ -491,6 +491,7 @@ def test_unsolicited_consent_is_not_recorded() -> None:
     assert not swarm.nodes[0]._components.table.ours[index].consents
 
 
+@pytest.mark.slow
 def test_the_hold_on_an_adopted_block_ends_without_demand() -> None:
     """Without the arbiters' consent the block could never be released."""
     config = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, lease_time_s=60)

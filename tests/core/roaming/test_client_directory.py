@@ -65,6 +65,7 @@ def offered(swarm, node, client, within_s=0.25):
 # -- roaming -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("without", [(), (Safeguard.REGISTRARS,)], ids=["registrars", "none"])
 def test_clients_that_all_move_at_once_keep_their_addresses_among_thirty_nodes(without):
     """M4."""
