@@ -20,8 +20,11 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test s
 # Every worker imports all the tests that it collects, which takes longer than most tests in namespaces.
 WITHOUT_NAMESPACES = {
     Path(__file__).parent / name
-    for name in ("core", "ctl", "dhcp", "dhcp6", "fuzz", "plan", "scenarios", "sim", "swarm")
-}
+    for name in (
+        "core", "ctl", "dhcp", "dhcp6", "fuzz", "plan", "scenarios", "sim", "swarm",
+        "daemon/test_http_schema.py", "test_log_events.py",
+    )
+}  # fmt: skip
 
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
 hypothesis.settings.load_profile("busy-machine")
@@ -41,8 +44,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_itemcollected(item: pytest.Item) -> None:
     if "isolated" in getattr(item, "fixturenames", ()):
         item.add_marker("netns")
-    if item.get_closest_marker("netns") and not WITHOUT_NAMESPACES.isdisjoint(item.path.parents):
-        raise pytest.UsageError(f"{item.nodeid} would never run; remove its directory from WITHOUT_NAMESPACES")
+    if item.get_closest_marker("netns") and not WITHOUT_NAMESPACES.isdisjoint((item.path, *item.path.parents)):
+        raise pytest.UsageError(f"{item.nodeid} would never run; remove its path from WITHOUT_NAMESPACES")
 
 
 def pytest_collection_finish() -> None:
