@@ -11,6 +11,7 @@ from .authority.partners import Partners
 from .authority.standing import CURRENT, Standing
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
+from .bindings.ended_reservations import EndedReservations
 from .bindings.expiry_agreement import ExpiryAgreement
 from .bindings.granting import Granting
 from .bindings.lead_time import AckGate
@@ -54,7 +55,6 @@ from .failover.absences import Absences
 from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
-from .failover.ended_reservations import EndedReservations
 from .failover.first_contact import FirstContact
 from .failover.handover import Handover
 from .failover.own_identity import OwnIdentity
@@ -177,6 +177,7 @@ class Components(State):
         self.address_space = AddressSpace(self, ownership)
         lease_times = self.lease_times = LeaseTimes(self, partners, claims, announcer)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
+        self.ended_reservations = EndedReservations(self, publisher, unclaimed)
         granting = self._granting = Granting(
             self, partners, authority, lease_times, publisher, ack_gate, selector, termination, self.usage
         )
@@ -194,7 +195,6 @@ class Components(State):
         )
         self.first_contact = FirstContact(self, discovery, detector, ownership)
         self.takeover = takeover
-        self.ended_reservations = EndedReservations(self, publisher, unclaimed)
         self.handover = Handover(self, standing, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)
         self.identity = OwnIdentity(

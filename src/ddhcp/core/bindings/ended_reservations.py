@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from ...primitives.identifiers import Address
-from ..bindings.record_publisher import REASSIGN, Publisher
-from ..bindings.unclaimed_blocks import UnclaimedBlocks
 from ..identity.peer import Peer
 from ..state.component import Component, State
 from ..state.lease import SELF
 from ..state.replica_sets import NOBODY
+from .record_publisher import REASSIGN, Publisher
+from .unclaimed_blocks import UnclaimedBlocks
 
 
 class EndedReservations(Component):
