@@ -190,13 +190,16 @@ class Channels(Component):
 
     def _requeue(self, channel: Channel, now: float) -> None:
         """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
-        for section in channel.take_in_flight(channel.base + WINDOW):
+        sections = channel.take_in_flight(channel.base + WINDOW)
+        for section in sections:
             update = channel.update(self._context.pool.index_of(section.first))
             update.addresses.update((record.address, None) for record in section.records)
             update.asks = update.asks or bool(section.asks)
-            update.answers = update.answers or section.answers
             if section.flags & IS_GONE:
                 update.gone_epoch = section.epoch
+        for section in reversed(sections):  # the peer waits for the answer to its latest comparison
+            update = channel.update(self._context.pool.index_of(section.first))
+            update.answers = update.answers or section.answers
         channel.attempts = 0
         self._schedule(channel, now)
 
