@@ -131,8 +131,8 @@ class Granting(Component):
                 self._replica_sets.to_review[replicas.index] = None  # which sets the timer
         lease.since, lease.place = now, SELF
         self._partners.note_bound(now)
-        is_dynamic = self._leases.plan.reservation(lease.address) is None
-        lease.is_pending = (is_dynamic and term_s > config.lead_time_s) or config.replicas_before_ack > 0
+        is_free_elsewhere = not self._authority.is_reserved_everywhere(lease.address, replicas)
+        lease.is_pending = (is_free_elsewhere and term_s > config.lead_time_s) or config.replicas_before_ack > 0
 
     def _limit_to_lead_time(self, lease: Lease, granted_s: int, now: float) -> int:
         """Shorten an unreplicated lease if it has replicas and none of them is going to answer."""
