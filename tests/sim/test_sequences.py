@@ -26,6 +26,8 @@ HARD = [
     ("one-link", "stop-all time start0 crash0"),
     ("one-link", "stop-all time start-behind0"),
     ("routed", "stop0 retire@1 reserve stop1"),
+    ("one-link-never", "cut-lan reserve crash0 peer-down@1"),
+    ("one-link-never", "cut-lan peer-down@0 retire@0 retire@1"),
 ]
 
 

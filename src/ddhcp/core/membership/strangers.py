@@ -206,7 +206,9 @@ class Strangers(Component):
         is_serving_alone = not self._peers and context.tally.sent != self._replies
         if not (is_serving_alone or self._has_met_stranger) or not context.link_up or context.config.has_registry:
             return math.inf
-        return max(context.link_up_at, self._advertised_at) + ADVERTISE_EVERY_S
+        # Two partners that have retired each other in a partition lease the same addresses until they meet.
+        interval_s = ASK_EVERY_S if is_serving_alone and self._peers.retired else ADVERTISE_EVERY_S
+        return max(context.link_up_at, self._advertised_at) + interval_s
 
     def _advertise(self, now: float) -> None:
         """Multicast a HELLO. It shows a stranger this node's key and software, and ends a split that was repaired."""
