@@ -162,6 +162,8 @@ REGRESSIONS = {
     "a server that was stopped returns into a partition": ("cascade", 90018, {}),
     "a block that lost its replicas while it was empty gets none": ("paused", 102023, {}),
     "a replica renews under a claim that it knows only from a third party": ("sites", 103019, {}),
+    "an older answer to a comparison replaces the latest when both are sent again": ("lend", 4000011, {}),
+    "a stopped clock and a crash each prolong a lease": ("cascade", 4000005, {}),
 }
 
 

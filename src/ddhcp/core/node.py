@@ -298,6 +298,7 @@ class Node:
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.absences.on_absence(Cause.CLOCK_STOP, now, event.seconds)
+            self._components.publisher.report_expiries(now)  # the stop has prolonged them; a crash must not add to that
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up((event.link, *event.more))

@@ -168,7 +168,7 @@ class Components(State):
         selector = ReplicaSelector(self, placement, detector, channels)
 
         # bindings: all changes of lease records
-        publisher = Publisher(self, channels, data_loss)
+        publisher = self.publisher = Publisher(self, channels, data_loss)
         agreement = ExpiryAgreement(self, partners, publisher)
         merger = RecordMerger(self, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)

@@ -31,7 +31,7 @@ from ..state.lease import (
     conflict_identity,
 )
 from .expiry_agreement import ExpiryAgreement
-from .record_publisher import REAFFIRM, REASSIGN, Publisher
+from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
 
 _DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
@@ -241,10 +241,12 @@ class RecordMerger(Component):
     def _slack_s(self, record: AddressRecord) -> int:
         """Return for how long the stored row of a replicated lease may cover renewals without another write.
 
-        A restart extends a lease by its slack. If that earned new slack, repeated restarts would keep it from expiring.
+        A restart extends a lease, and so does a stop of the sender's clock. If that earned new slack, repeated
+        restarts would keep the lease from expiring.
         """
-        granted_s = record.remaining_s + record.granted_ago_ms / 1000
-        is_renewal = record.flags & _DATES_GRANT and granted_s <= record.term_s + ROUNDING_S
+        ago_s = record.granted_ago_ms / 1000
+        is_recent = record.flags & _DATES_GRANT and ago_s <= MAX_RENEWAL_DELAY_S + ROUNDING_S
+        is_renewal = is_recent and record.remaining_s + ago_s <= record.term_s + ROUNDING_S
         return self._context.config.renewal_slack_s if is_renewal else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
