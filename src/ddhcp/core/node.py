@@ -16,6 +16,7 @@ from ..swarm import Memo
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
 from .compat.capabilities import reads_memos
+from .compat.narrow_rows import with_wide_slots
 from .compat.older_versions import is_upgrade
 from .config import NodeConfig
 from .dispatch.datagrams import PeerDispatcher
@@ -171,6 +172,7 @@ class Node:
     def _on_start(self, event: e.Start, now: float) -> None:
         components, context = self._components, self._context
         context.started_at = now
+        event = with_wide_slots(event, context.pool, context.effects)
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         self._ownership.exclude_unusable_blocks()

@@ -122,7 +122,7 @@ class StoredLease:
     ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
     ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
     it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.
-    ``ipv6``: a slot's binding, None for IPv4 or if unknown. It may be given encoded, as ``relay_info``.
+    ``ipv6``: a slot's binding, None for IPv4 or if unknown. ``relay_info`` has it encoded, and suffices to give it.
 
     ``generation`` grows when the holder changes. ``allocator``: the node that may allocate the address while it is free
     (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
@@ -197,7 +197,8 @@ class StoredLease:
         self.term_s = term_s
         self.is_pending = is_pending
         self.has_agreed = has_agreed
-        self.relay_info, self.ipv6 = read_relay_field(address, identity, relay_info) if relay_info else (b"", ipv6)
+        self.relay_info = relay_info if relay_info or ipv6 is None else ipv6.encoded()
+        self.ipv6 = read_relay_field(address, identity, relay_info)[1] if relay_info else ipv6
         self.fqdn_flags = fqdn_flags
         self.released_at = released_at
 

@@ -19,7 +19,6 @@ from typing import Any
 from ..core import NodeConfig
 from ..core.effects import Effect
 from ..core.events import Event
-from ..core.records import StoredLease
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
 # Fields that a hand-written constructor does not take, and an index that a policy builds for itself.
@@ -50,8 +49,6 @@ class _Api:
             return target.__members__.get(value.name)
         names = (field.name for field in dataclasses.fields(target) if field.init and hasattr(value, field.name))
         arguments = {name: self.convert(getattr(value, name)) for name in names if name not in _NO_ARGUMENTS}
-        if isinstance(value, StoredLease) and value.ipv6 is not None and "relay_info" in arguments:
-            arguments["relay_info"] = value.ipv6.encoded()  # as the store holds it
         return target(**arguments)
 
 

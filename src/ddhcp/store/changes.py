@@ -76,7 +76,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info if row.ipv6 is None else row.ipv6.encoded(), row.fqdn_flags, row.released_at,
+                row.relay_info, row.fqdn_flags, row.released_at,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -247,12 +247,11 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
         held_until = row.held_until + to_wall if row.granted_s else 0.0
         if row.released_at is not None:  # a kept row covers no renewal, so the column is free for this instant
             held_until = row.released_at + to_wall
-        relay_field = row.relay_info if row.ipv6 is None else row.ipv6.encoded()
         # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
         values += (
             row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,
             bytearray(row.hostname), row.granted_s, held_until, row.generation,
             bytearray(row.allocator) if row.allocator else _EMPTY, row.term_s, 1 if row.is_pending else 0,
-            1 if row.has_agreed else 0, bytearray(relay_field) if relay_field else _EMPTY, row.fqdn_flags,
+            1 if row.has_agreed else 0, bytearray(row.relay_info) if row.relay_info else _EMPTY, row.fqdn_flags,
         )  # fmt: skip
     db.execute(_INSERTS[len(rows)], values)

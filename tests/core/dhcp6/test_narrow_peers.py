@@ -4,6 +4,7 @@ import random
 import sqlite3
 import subprocess
 from contextlib import closing
+from dataclasses import astuple
 from itertools import pairwise
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from ddhcp.core import effects as f
 from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.core.records import StoredLease
 from ddhcp.dhcp6 import Relay
 from ddhcp.primitives.identifiers import LOW_HALF
 from ddhcp.sim.disk import Disk
@@ -150,6 +152,22 @@ def test_pools_that_shared_their_slots_keep_their_clients_and_grow_with_the_last
         assert_disjoint(held)
     assert not lan.logged("dhcp6-foreign-server")
     assert lan.leased(0) == lan.leased(1) == {text for (text,) in held.values()}
+
+
+def test_a_program_with_its_own_store_keeps_the_rows_that_it_wrote_under_the_release(release, tmp_path):
+    """It knows the fields of the release alone, and migrates nothing."""
+    lan = ReleasedPair(release, tmp_path)
+    held = lan.booted(6)
+    for _ in range(2):
+        for number, disk in enumerate(lan.disks):
+            lan.kill(number)
+            disk.leases = {key: StoredLease(*astuple(row)[:-1]) for key, row in disk.leases.items()}
+            lan.nodes[number] = type("Stopped", (), {"config": lan.config})
+        lan.start(0, 1)
+        for node, disk in zip(lan.nodes, lan.disks, strict=True):
+            assert min(disk.leases) > LOW_HALF
+            assert node.inspect.redundancy(lan.now).leases == 2 * len(held)
+        assert lan.leased(0) == lan.leased(1) == {text for texts in held.values() for text in texts}
 
 
 def test_the_released_core_gets_its_bindings_back_from_a_simulated_disk(release, tmp_path):

@@ -94,6 +94,7 @@ def test_a_row_takes_a_binding_in_the_encoding_of_version_0_4():
 
     binding = Binding6(leased, 56, b"duid", 7, mac, hop, True, b"p", b"r", address("2001:db8:2::"))
     assert binding.encoded() == encoded
-    assert row(slot_of(leased, 56), encoded) == (b"", binding)
-    assert row(slot_of(leased, 56), encoded[:30]) == (b"", Binding6(leased, 56, b"duid", 7, mac))
+    assert row(slot_of(leased, 56), encoded) == (encoded, binding)
+    assert StoredLease(slot_of(leased, 56), identity, bytes(16), "leased", 0.0, ipv6=binding).relay_info == encoded
+    assert row(slot_of(leased, 56), encoded[:30]) == (encoded[:30], Binding6(leased, 56, b"duid", 7, mac))
     assert row(0x0A000001, encoded) == (encoded, None)

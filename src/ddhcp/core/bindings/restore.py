@@ -84,7 +84,7 @@ class Restorer(Component):
     def _lease(self, row: StoredLease, now: float) -> Lease:
         lease = Lease(row.address, row.identity, row.chaddr, _STATES[row.state], row.expires_at)
         lease.describe(row.hostname, b"", row.ipv6, row.fqdn_flags, row.term_s or row.granted_s)
-        if row.relay_info:  # a program may have assigned a slot's encoded binding to it
+        if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
         lease.is_pending, lease.has_agreed = row.is_pending, row.has_agreed
         if lease.state is LEASED:
