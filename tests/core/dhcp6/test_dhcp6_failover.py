@@ -13,7 +13,7 @@ from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
 from ddhcp.core.policy import Policy, PrefixPool, Profile, Reservation, Subnet6
 from ddhcp.core.pool import FIRST_SLOT
-from ddhcp.dhcp6 import Relay
+from ddhcp.dhcp6 import Message, Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.sim.older_releases import older_release
@@ -186,6 +186,47 @@ def test_an_edit_replaces_what_it_outdates_in_one_exchange(edit, first):
     assert sum(row.state == "leased" for row in lan.disks[0].leases.values()) == 2 * len(before)
 
 
+@pytest.mark.parametrize("first", [0, 1])
+def test_while_a_renumbering_spreads_each_server_confirms_only_its_own_prefix(first):
+    lan = Lan6()
+    old = lan.client(kinds=[NA], at=1 - first)
+    old.boot()
+    lan.edit(first, subnets6=(EDITS["network"],))
+    new = lan.client(kinds=[NA], at=first)
+    new.boot()
+    for client in (old, new):
+        client.at = None
+        client.send(c.CONFIRM)
+        assert [reply.status for _, reply in lan.answers6] == [c.STATUS_SUCCESS]
+    lan.edit(subnets6=(EDITS["network"],))
+    assert old.send(c.CONFIRM).status == c.STATUS_NOT_ON_LINK
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_renumbered_server_does_not_free_what_its_partner_extends_at_a_rebind(first):
+    lan = Lan6()
+    client = lan.client(kinds=[NA], at=first)
+    (held,) = client.boot()
+    lan.edit(first, subnets6=(EDITS["network"],))
+    client.send(c.REBIND)  # the partner's copy is late
+    lan.run_for(5)
+    assert withdrawn(lan.answers6[0][1]) == [held]
+    assert held in {x.binding6.text for x in lan.disks[1 - first].leases.values() if x.state == "leased"}
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_prefix_that_the_partner_extended_just_before_its_own_edit_stays_leased(first):
+    lan = Lan6()
+    client = lan.client(kinds=[PD], at=first)
+    (held,) = client.boot()
+    lan.edit(first, subnets6=(EDITS["pool"],))
+    rebind = Message(c.REBIND, 1, {c.OPT_CLIENT_ID: client.duid}, client.ias).encode()
+    for number in (0, 1):
+        lan.feed(number, e.Dhcp6Received("client0", rebind, address("fe80::9"), c.CLIENT_PORT, True))
+    lan.edit(1 - first, subnets6=(EDITS["pool"],))
+    assert held in {x.binding6.text for x in lan.disks[first].leases.values() if x.state == "leased"}
+
+
 @pytest.mark.parametrize(("old", "new"), [(56, 60), (60, 56)])
 @pytest.mark.parametrize("first", [0, 1])
 def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first):
@@ -208,6 +249,38 @@ def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first)
     assert {prefix(text).length for client in clients for text in client.renew() or client.boot()} == {new}
     assert all(client.held for client in clients)
     assert_disjoint(clients)
+
+
+@pytest.mark.parametrize("before", [(SUBNET,), ()])
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_partner_stores_the_leases_of_a_pool_that_it_lacks(before, first):
+    """The edit reaches the partner only after the death of the server that had it."""
+    edited = replace(EDITS["pool"], prefix_pools=(PrefixPool(prefix("2001:db8:2000::/53"), 56),))
+    lan = Lan6(policy=Policy(subnets6=before))
+    lan.edit(first, subnets6=(edited,))
+    lan.run_for(30)
+    held = booted(lan, 5, kinds=[PD], at=first)
+    assert {client.valid_s for client in held} == {LEASE_S}
+    lan.kill(first)
+    lan.edit(subnets6=(edited,))
+    lan.declare_down(first, 1 - first)
+    lan.run_for(2 * DEFAULT_LEAD_TIME_S)
+    newcomers = booted(lan, 5, kinds=[PD])
+    assert sum(map(len, newcomers.values())) == 3
+    assert_disjoint([*held, *newcomers])
+    for client in held:
+        client.at = None
+    assert {client: client.rebind() for client in held} == held
+
+
+def test_a_server_that_leaves_delegation_to_its_partner_reports_the_router_that_asks_it_in_vain():
+    lan = Lan6()
+    lan.edit(1, subnets6=(replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:1000::/40"), 60),)),))
+    router = lan.client(kinds=[PD], at=0)
+    for _ in range(4):
+        assert router.boot() == []
+        lan.run_for(15)
+    assert not lan.nodes[0].service.view(lan.now, ipv6=True).is_ok
 
 
 def test_a_new_reservation_moves_its_host_and_the_present_address_can_be_reserved():

@@ -34,16 +34,18 @@ def test_clients_move_to_a_new_prefix_and_the_old_one_runs_out(servers):
     assert printer.boot() == [OLD + "9"]
     assert all(client.boot() and preferred(client) == [OLD] for client in others)
     lan.set_prefixes({OLD: (0, 600), NEW: (math.inf, math.inf)})
+    assert printer.send(c.CONFIRM).status == c.STATUS_NOT_ON_LINK
     for client in clients:
         client.renew()
         (new, *full), (old, preferred_s, valid_s) = lifetimes(client)
         assert (new, full, old, preferred_s) == (NEW, [LEASE_S, LEASE_S], OLD, 0)
         assert 500 < valid_s <= 600
     assert printer.held == [NEW + "9", OLD + "9"]
-    assert printer.send(c.CONFIRM).status == c.STATUS_NOT_ON_LINK
+    assert printer.send(c.CONFIRM).status == c.STATUS_SUCCESS
     held = {client: client.held for client in clients}
     assert {client: client.rebind() for client in clients} == held
     lan.set_prefixes({NEW: (math.inf, math.inf)})
+    assert printer.send(c.CONFIRM).status == c.STATUS_NOT_ON_LINK
     for client, (new, old) in held.items():
         assert (client.renew(), withdrawn(client.reply)) == ([new], [old])
     assert len({client.held[0] for client in clients}) == len(clients)
@@ -91,6 +93,24 @@ def test_an_old_address_is_deprecated_although_its_client_no_longer_names_it(ser
         (NEW, True),
         (OLD, False),
     ]
+
+
+@pytest.mark.parametrize("dead", [0, 1])
+def test_an_address_that_has_run_out_does_not_come_back_with_the_partner(dead):
+    lan = FollowingLan(2, reservations=(PRINTER,))
+    printer = lan.client(kinds=[NA])
+    printer.boot()
+    lan.run_for(20)
+    lan.kill(dead)
+    lan.set_prefixes({OLD: (0, 10 * LEASE_S), NEW: (math.inf, math.inf)})
+    for _ in range(2):
+        printer.rebind()
+        lan.run_for(0.52 * LEASE_S)
+    del printer.ias[0].leases[1:]
+    lan.start(dead)
+    for number in (0, 1):
+        printer.at = number
+        assert printer.rebind() == [NEW + "9"]
 
 
 def test_a_partner_that_learns_the_prefix_later_takes_nothing_away():

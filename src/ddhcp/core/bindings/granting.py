@@ -118,9 +118,16 @@ class Granting(Component):
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
-        if other is not None:
+        # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
+        if other is not None and not (address >= FIRST_SLOT and (at == SELF or at in self._peers.partners)):
             self._leave(other, address, request, now)
         return granted_s
+
+    def leave_former(self, slot: Address, key: bytes, now: float) -> None:
+        """End an IA's other binding in the pool of the slot that its Reply grants."""
+        is_stored = self._leases.has_block(self._context.pool.index_of(slot))
+        if is_stored and (other := self._leases.other_binding(slot, key)) is not None:
+            self._leave(other, slot, None, now)
 
     def _begin(self, lease: Lease, term_s: int, now: float) -> None:
         """Prepare a new binding for replication."""

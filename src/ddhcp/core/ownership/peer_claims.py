@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
@@ -19,7 +19,16 @@ from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim
 from ..safeguards import Safeguard
-from ..state.blocks import MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState
+from ..state.blocks import (
+    MAX_OUTSIDE,
+    MAX_TIMEOUT_S,
+    TRANSIT_S,
+    UNKNOWN_ADDRESS,
+    ZERO_ID,
+    Block,
+    BlockEvent,
+    BlockState,
+)
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.replica_sets import ReplicaSet
@@ -57,6 +66,17 @@ class PeerClaims(Component):
         self._orphans = orphans
         self._own_blocks = own_blocks
         self._relayed = relayed
+        self._included = 0
+
+    def include(self, index: BlockIndex) -> bool:
+        """Add a peer's block of slots to the pool, as an edit may have reached it first. Returns whether it is in."""
+        pool = self._context.pool
+        if index > LOW_HALF and not pool.has_block(index) and self._included < MAX_OUTSIDE:
+            self._included += 1
+            first = pool.first_address(index)
+            self._context.pool = pool.including([(first, first)])
+            self._table.grow(self._context.pool)
+        return self._context.pool.has_block(index)
 
     # --- the store ----------------------------------------------------------------------------------
 

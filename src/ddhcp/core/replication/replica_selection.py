@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity
 from ...swarm.sync import MAX_MEMBERS
-from ..compat.capabilities import joins_replica_sets
+from ..compat.capabilities import has_wide_slots, joins_replica_sets
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..membership.ring_placement import Placement
@@ -22,6 +22,14 @@ from .lease_sync import Channels
 INVITE_AGAIN_S: Final = 300.0  # for a set that lacks members; a node may have refused only while it restarted
 REPLACE_AFTER_S: Final = 30.0  # a member that stopped is not replaced sooner, as it may only be restarting
 SMALLEST_SUBNET: Final = 4
+
+
+def _stands_by(peer: Peer, index: BlockIndex) -> bool:
+    """Return whether a partner stores a block of slots whatever its configuration.
+
+    A pool is edited on this node first, which then dies; the partner gets the edit, and would delegate a prefix again.
+    """
+    return index > LOW_HALF and bool(peer.partner_address) and has_wide_slots(peer)
 
 
 class ReplicaSelector(Component):
@@ -101,6 +109,7 @@ class ReplicaSelector(Component):
         present = [x for x in replicas.peers if not x.is_unreachable or self._may_be_restarting(x, now)]
         partners = [x for x in self._peers.partners.values() if self._is_partner_for(replicas, x, now)]
         partners.sort(key=lambda peer: not replicas.has_live(peer.address))
+        partners.sort(key=lambda peer: _stands_by(peer, index) and not self._serves(peer, index))
         # An unreachable partner is a member too: it relies on the lead time when it declares this node down.
         missing = [x for x in partners if x.is_unreachable and not self._may_be_restarting(x, now)]
         chosen = {x.address: x for x in partners if x not in missing}
@@ -129,7 +138,8 @@ class ReplicaSelector(Component):
             return False
         if not peer.is_ddhcp:  # known from the store alone
             return peer.address not in replicas.members or replicas.has_live(peer.address)
-        return self._may_join(replicas, peer) and self._serves(peer, replicas.index)
+        is_wanted = _stands_by(peer, replicas.index) or self._serves(peer, replicas.index)
+        return is_wanted and self._may_join(replicas, peer)
 
     def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
         member = replicas.members.get(peer.address)
@@ -138,7 +148,8 @@ class ReplicaSelector(Component):
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 
     def _can_store(self, peer: Peer, index: BlockIndex) -> bool:
-        return joins_replica_sets(peer) and not peer.is_down and peer.knows(self._context.pool.first_address(index))
+        has_block = _stands_by(peer, index) or peer.knows(self._context.pool.first_address(index))
+        return joins_replica_sets(peer) and not peer.is_down and has_block
 
     def _serves(self, peer: Peer, index: BlockIndex) -> bool:
         first = self._context.pool.first_address(index)

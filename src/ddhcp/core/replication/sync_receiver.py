@@ -161,7 +161,7 @@ class SyncReceiver(Component):
         if left is not None and left[0] == section.epoch and own.rank <= left[1]:
             return None  # the sender has not yet learned that this node left
         has_room = len(sets.all()) * pool.block_size < self.capacity and self._channels.has_room()
-        if not pool.has_block(index) or not has_room or self._context.stopping:
+        if not has_room or self._context.stopping or not self._peer_claims.include(index):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)

@@ -49,6 +49,7 @@ class LeaseTable(FreeAddresses):
         super().__init__(plan)
         self._size = 0
         self.usage_version = 0  # changes whenever own_in_scope() may have
+        self.strays_version = 0  # changes whenever a binding does whose slot is in no pool
         # MACs of established clients whose address was reassigned.
         self._former: OrderedDict[bytes, None] = OrderedDict()
         self._displaced: dict[Address, Lease] = {}  # by offered address: its last client
@@ -570,6 +571,8 @@ class LeaseTable(FreeAddresses):
             if block.is_own:
                 subnet.own += change
                 self.usage_version += 1
+        elif address >= FIRST_SLOT and self.plan.scope_at(address) is None:
+            self.strays_version += 1
         if state is DECLINED:
             self.declined_count += change
         elif state is LEASED:

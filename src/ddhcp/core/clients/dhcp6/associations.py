@@ -15,6 +15,7 @@ from ....dhcp6 import Ia, IaLease
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address
 from ...authority.authority import Authority
+from ...bindings.granting import Granting
 from ...bindings.termination import Termination
 from ...definitions.slot_plan import SlotPlan
 from ...ipv6.binding import Binding6
@@ -108,13 +109,14 @@ class Associations(Component):
     """Decides IAs. ``recent``: by chaddr, the identity and location of those in the decision log."""
 
     def __init__(
-        self, state: State, authority: Authority, termination: Termination, admission: Admission,
+        self, state: State, authority: Authority, granting: Granting, termination: Termination, admission: Admission,
         discovers: DiscoverHandler, requests: RequestHandler,
         release_decline: ReleaseDeclineHandler, policies: Policies6, pools: PoolChoice, transactions: Transactions,
         forwarded_grants: ForwardedGrants, holders: Holders, prefixes: LinkPrefixes,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
+        self._granting = granting
         self._termination = termination
         self._admission = admission
         self._discovers = discovers
@@ -154,9 +156,9 @@ class Associations(Component):
         """Start to decide an IA of a Solicit, Request, Renew or Rebind."""
         kind = transaction.request.kind
         if kind in (c.RENEW, c.REBIND) and not association.part and self._context.config.policy.followed6:
-            self._name_retired(association)
+            self._name_retired(association, now)
         named = _named(association.ia)
-        if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named):
+        if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named, now):
             self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
             return
         chosen = self._choose(association, named)
@@ -174,23 +176,39 @@ class Associations(Component):
         else:
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
-    def _name_retired(self, association: Association) -> None:
+    def _name_retired(self, association: Association, now: float) -> None:
         """Count an IA's lease in a retired prefix as named, so that it is withdrawn.
 
-        dhcpcd goes on using an address that one Reply has left out, but no longer names it.
+        dhcpcd goes on using an address that one Reply has left out, but no longer names it. A restart prolongs
+        stored leases, so only the last known grant shows that the client still has the address.
         """
         lease = self._leases.in_scope(HOME_SCOPE, association.identity, association.chaddr)  # it is in no pool
-        if lease is not None and lease.state is LEASED:
+        if lease is not None and lease.state is LEASED and now < lease.renewed_at + lease.term_s:
             address = lease.binding6.address
             number = self._slots.subnet_at(address)
             is_retired = number is not None and self._slots.subnets[number].is_retired
             if is_retired and all(each.address != address for each in association.ia.leases):
                 association.ia.leases.append(IaLease(address, BITS))
 
-    def are_on_link(self, transaction: Transaction, leases: list[IaLease]) -> bool:
-        """Return whether all addresses are in the subnets of the client's link, and in none that is retired."""
+    def are_on_link(self, transaction: Transaction, leases: list[IaLease], now: float) -> bool:
+        """Return whether all addresses are in the subnets of the client's link.
+
+        Those in a retired subnet count while its prefix is valid, and only beside their successor.
+        """
         in_use = [number for number in transaction.client.subnets if not self._slots.subnets[number].is_retired]
-        return all(self._slots.subnet_at(each.address) in in_use for each in leases)
+        others = [each.address for each in leases if self._slots.subnet_at(each.address) not in in_use]
+        for address in others:
+            lifetimes_s = self._prefixes.lifetimes_s(address, now)
+            is_valid = lifetimes_s is not None and lifetimes_s[1] > 0
+            if not is_valid or self._slots.subnet_at(address) not in transaction.client.subnets:
+                return False
+        return not others or len(others) < len(leases)
+
+    def is_partners_alone(self, named: IaLease) -> bool:
+        """Return whether only a running partner leases an address or prefix, as while a renumbering spreads."""
+        slot = slot_of(named.address, named.length)
+        running = [x for x in self._peers.partners.values() if not x.is_unreachable and not x.has_left]
+        return self._slots.run_at(slot) is None and any(peer.serves(slot) for peer in running)
 
     def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
         """Return the one address or prefix that an IA may keep of those that it names."""
@@ -276,6 +294,7 @@ class Associations(Component):
 
     def _withdrawn(self, association: Association, named: IaLease, now: float) -> IaLease:
         """Return an address or prefix with a lifetime of 0. In a deprecated prefix, it is left to run out."""
+        association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
         lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
         lease = self._leases.at(slot_of(named.address, named.length))
         is_held = lease is not None and lease.state is LEASED and lease.chaddr == association.chaddr
@@ -284,9 +303,11 @@ class Associations(Component):
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
 
     def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
-        if transaction.request.kind == c.REBIND and self._peers.has_differing_partner:
-            return  # it may extend the lease, and the client may act on its Reply
         for association in transaction.associations:
+            if transaction.request.kind == c.REBIND and association.is_disputed:
+                continue  # a partner may have extended the lease, and the client may act on its Reply
+            if association.is_granted:
+                self._granting.leave_former(association.slot, association.identity, now)
             for each in association.withdrawn:
                 slot = slot_of(each.address, each.length)
                 if not each.valid_s and slot != association.slot and self._holds(association, slot):

@@ -17,8 +17,7 @@ from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ...state.lease import HELD
 
-RESCAN_S: Final = 2.0
-SETTLED_AFTER_S: Final = 60.0  # within which the replicas have sent what they granted before the edit
+RESCAN_S: Final = 2.0  # at the earliest, so that many changes share a scan
 
 
 class FormerPrefixes(Component):
@@ -28,33 +27,33 @@ class FormerPrefixes(Component):
         super().__init__(state)
         self._address_space = address_space
         self._former: tuple[Span, ...] = ()
-        self._scan_at = math.inf
-        self._settled_at = -math.inf
+        self._scanned_at = 0.0
+        self._version = 0
 
     def review(self, now: float) -> None:
-        """Look for former delegations now and for a while, because the configuration or the replicas have changed."""
-        self._scan_at, self._settled_at, self._former = now, now + SETTLED_AFTER_S, ((0, 0),)
-        self.run(now)
+        """Look for former delegations now, because the configuration or the replicas have changed."""
+        self._former = ((0, 0),)
+        self._scan(now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` must next look for former delegations, infinity if never."""
-        return self._scan_at
+        """Return when :meth:`run` must next look for former delegations, infinity if none has begun or ended."""
+        return math.inf if self._version == self._leases.strays_version else self._scanned_at + RESCAN_S
 
     def run(self, now: float) -> None:
         """Update the withheld slots."""
-        if now < self._scan_at:
-            return
+        if now >= self.deadline():
+            self._scan(now)
+
+    def _scan(self, now: float) -> None:
+        self._scanned_at, self._version = now, self._leases.strays_version
         slots = self._leases.plan.slots
         if slots is None or all(run.length == BITS for run in slots.runs):
-            self._scan_at = math.inf
             self._address_space.withhold(set())
             return
         former = self._former_prefixes(slots)
         if former.spans != self._former:
             self._former = former.spans
             self._address_space.withhold(_overlapped(slots, former))
-        is_unsettled = now < self._settled_at or any(peer.differences for peer in self._peers.partners.values())
-        self._scan_at = now + RESCAN_S if former.spans or is_unsettled else math.inf
 
     def _former_prefixes(self, slots: SlotPlan) -> AddressSet:
         pool, found = self._context.pool, []

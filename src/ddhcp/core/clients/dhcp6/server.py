@@ -274,8 +274,11 @@ class Server6(Component):
         if not addresses:
             self._ignore(transaction, "confirm-without-address", now)
             return
-        is_on_link = self.associations.are_on_link(transaction, addresses)
-        self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
+        is_on_link = self.associations.are_on_link(transaction, addresses, now)
+        if not is_on_link and any(self.associations.is_partners_alone(each) for each in addresses):
+            self._ignore(transaction, "partner-differs", now)
+        else:
+            self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
 
     def _on_registration(self, transaction: Transaction, now: float) -> None:
         is_off = c.OPT_ADDR_REG_ENABLE in self._policies.terms_of(transaction.client, 0).suppressed

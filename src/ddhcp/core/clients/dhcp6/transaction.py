@@ -18,13 +18,14 @@ class Association:
 
     ``group``: what it asks for. An IA_NA is divided into one for each group of its link, which ``part`` numbers.
     ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
-    ``withdrawn``: what the client must stop using. ``status``: why it gets nothing.
+    ``withdrawn``: what the client must stop using. ``is_disputed``: a partner's configuration may have allowed that.
+    ``status``: why it gets nothing.
     ``is_waiting``: it is queued for an address of ``pool``. ``attempts``: how often one was allocated for it.
     """
 
     __slots__ = (
-        "attempts", "chaddr", "decided_at", "group", "ia", "identity", "is_done", "is_granted", "is_waiting", "lease_s",
-        "part", "pool", "slot", "status", "withdrawn",
+        "attempts", "chaddr", "decided_at", "group", "ia", "identity", "is_disputed", "is_done", "is_granted",
+        "is_waiting", "lease_s", "part", "pool", "slot", "status", "withdrawn",
     )  # fmt: skip
 
     def __init__(self, ia: Ia, duid: bytes, group: int, part: int = 0) -> None:
@@ -38,7 +39,7 @@ class Association:
         self.decided_at = math.inf
         self.withdrawn: list[IaLease] = []
         self.status: int | None = None
-        self.is_done = self.is_granted = self.is_waiting = False
+        self.is_disputed = self.is_done = self.is_granted = self.is_waiting = False
 
 
 class Transaction:

@@ -36,7 +36,7 @@ def make_server(
     prefixes = LinkPrefixes(state)
     replies = Replies6(state, policies, prefixes)
     associations = Associations(
-        state, authority, termination, admission, discovers, requests, release_decline, policies,
+        state, authority, granting, termination, admission, discovers, requests, release_decline, policies,
         PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
         Holders(state), prefixes,
     )  # fmt: skip
