@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
+from itertools import pairwise
 
 import pytest
 
+from ddhcp.core.address_set import AddressSet
 from ddhcp.core.clients.dhcp6.former_prefixes import FormerPrefixes
 from ddhcp.core.inspection.service import ServiceInspection, ServiceView
 from ddhcp.dhcp6 import Message
 from ddhcp.dhcp6 import constants as c
-from ddhcp.sim.addresses import as_prefix, as_text, leasables
+from ddhcp.sim.addresses import as_prefix, as_text, leasables, table_key
 from ddhcp.sim.campaign import Campaign
+from ddhcp.sim.families.edits import renumber
 from ddhcp.sim.fault import EDIT, MOVE, PERMANENT, Fault
 from ddhcp.sim.lan.simulation import LanSimulation
 from ddhcp.sim.setup import Setup
-from ddhcp.sim.simulation import run
+from ddhcp.sim.simulation import Simulation, run
 from ddhcp.sim.topology import DELEGATED, Lan, Segment, network6_of
+from ddhcp.swarm import SwarmCodec
+from ddhcp.swarm.constants import LEASEACK
 
 NET = 0x0A000000
 LEASE_S, END = 1200, 4000.0
@@ -106,7 +112,7 @@ def test_prefixes_of_a_new_length_must_not_overlap_the_old(
     monkeypatch: pytest.MonkeyPatch, is_withheld: bool, expected: bool
 ) -> None:
     if not is_withheld:
-        monkeypatch.setattr(FormerPrefixes, "review", lambda self, now: None)
+        monkeypatch.setattr(FormerPrefixes, "_former_prefixes", lambda self, slots: AddressSet([]))
     halves = replace(ROUTERS, addresses=leasables(DELEGATED, 16, 57))
     simulation = pair(Fault(EDIT, 400.0, 400.0, (0, 1), 1), arrive(420.0, *range(7, 12)), edits=((HOSTS, halves),))
     assert ("I1" in run(simulation).invariants()) == expected
@@ -123,10 +129,60 @@ def test_every_invariant_holds_in_a_dual_stack_mesh(seed: int) -> None:
 
 @pytest.mark.slow
 def test_every_invariant_holds_while_delegated_lengths_are_edited() -> None:
-    """For a while the servers differ, and a router hears only the one that leaves delegation to its partner."""
-    report, _ = Campaign("ipv6-edits", {}).run(29)
-    assert len({as_prefix(each[-1].addresses.start).length for each in report.setup.edits}) > 1
+    campaign = Campaign("ipv6-edits", {"lease_s": 1200, "clients": 12})
+    lengths = (
+        {as_prefix(each[-1].addresses.start).length for each in campaign.setup(seed).edits} for seed in range(100)
+    )
+    report, _ = campaign.run(next(seed for seed, found in enumerate(lengths) if len(found) > 1))
     assert report.violations == []
+
+
+def test_a_replaced_lease_stays_on_the_disks_until_the_reply_leaves() -> None:
+    moved = replace(ROUTERS, addresses=leasables(DELEGATED + (8 << 72), 8, 56))
+    checks = [Fault(MOVE, 500.0 + at / 100, 500.0 + at / 100, clients=(0,)) for at in range(1, 30)]
+    simulation = pair(
+        Fault(EDIT, 400.0, 400.0, (0, 1), 1), Fault(MOVE, 500.0, 500.0, clients=(4, 5, 6)), *checks,
+        edits=((HOSTS, moved),), commit_s=0.05, safety_s=600.0,
+    )  # fmt: skip
+    assert run(simulation).violations == []
+
+
+@pytest.mark.parametrize("is_followed", [False, True])
+def test_clients_follow_a_renumbering_that_reaches_the_servers_in_turn(is_followed: bool) -> None:
+    link = [replace(x, is_followed=is_followed) for x in (HOSTS, ROUTERS)]
+    renumbered = tuple(renumber(link, random.Random(1)))
+    simulation = pair(
+        Fault(EDIT, 400.0, 400.0, (0,), 1), arrive(700.0, *range(8)), Fault(EDIT, 1000.0, 1000.0, (1,), 1), DEATH,
+        lan=Lan(tuple(link)), edits=(renumbered,),
+    )  # fmt: skip
+    assert run(simulation).violations == []
+    assert [simulation.clients[number].address in renumbered[0].addresses for number in HOSTS.clients] == [True] * 4
+
+
+def test_the_family_edits_prefixes_lengths_and_lifetimes() -> None:
+    edited = set()
+    for setup in map(Campaign("ipv6-edits", {}).setup, range(60)):
+        for before, after in pairwise((setup.segments, *setup.edits)):
+            old, new = before[1], after[1]
+            changes = {
+                "provider" if old.is_followed else "network": old.network6 != new.network6,
+                "lifetime": old.lease_s != new.lease_s,
+                "length": before[2].addresses.step != after[2].addresses.step,
+                "ranges": old.is_whole != new.is_whole,
+            }
+            edited |= {name for name, is_changed in changes.items() if is_changed}
+    assert edited == {"provider", "network", "lifetime", "length", "ranges"}
+
+
+def test_a_forwarded_grant_of_ipv6_is_held_to_its_claim() -> None:
+    setup = Campaign("mesh-ipv6", {"nodes": 3, "clients": 9}).setup(0)
+    simulation, leased = Simulation(setup), setup.ipv6[1].addresses[0]
+    pool, slot = setup.pool, table_key(leased)
+    codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
+    simulation.observer.swarm_sent(
+        0, codec.lease_message(LEASEACK, slot.to_bytes(8, "little"), 1, 60, bytes(16)), b"", 1.0
+    )
+    assert [(x.invariant, as_text(leased) in x.text) for x in simulation.observer.violations] == [("I2", True)]
 
 
 def test_missing_replicas_are_reported_while_another_pool_differs() -> None:

@@ -32,8 +32,9 @@ _BY_STATE = {ClientState.REQUESTING: c6.REQUEST, ClientState.RENEWING: c6.RENEW,
 class Client6(Client):
     """A client whose ``address`` is that of its IA_NA, or the prefix of its IA_PD.
 
-    Every other router asks for an address too, in the same messages. That one is checked only for duplicates. A third
-    of the clients ask for Rapid Commit. ``server_id`` is the IPv4 address that the granting server has, or would have.
+    Every other router asks for an address too, in the same messages. That one is checked only for duplicates, as
+    is a deprecated one. A third of the clients ask for Rapid Commit. ``server_id`` is the IPv4 address that the
+    granting server has, or would have.
     """
 
     def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment) -> None:
@@ -59,6 +60,11 @@ class Client6(Client):
                 self.world.addresses.unbound(self.number, address)
 
     # --- requests ---------------------------------------------------------------------------------
+
+    def ask(self, now: float) -> None:
+        if self.state is ClientState.SELECTING and not self.is_router:
+            self._drop_further()  # a host that starts over gives up its deprecated addresses
+        super().ask(now)
 
     def begin(self, state: ClientState, now: float) -> None:
         if state is ClientState.REBOOTING and not self.holds_address:
@@ -91,7 +97,7 @@ class Client6(Client):
         source = LINK_LOCAL | int.from_bytes(mac, "big")
         if not segment.is_relayed:
             return Dhcp6Received(segment.interface, request.encode(), source, c6.CLIENT_PORT, True, mac)
-        relay = segment.network6 + 1
+        relay = segment.relay6
         request.relays = [dhcp6.Relay(0, relay, source, {c6.OPT_CLIENT_LINK_LAYER_ADDRESS: _ETHERNET + mac})]
         return Dhcp6Received(segment.interface, request.encode(), relay, c6.SERVER_PORT, False)
 
@@ -137,7 +143,7 @@ class Client6(Client):
         for ia in reply.ias:
             if ia.kind == self._kind:
                 self._on_ia(reply, ia, source)
-            elif reply.kind == c6.REPLY:
+            if reply.kind == c6.REPLY:
                 self._on_further(ia, asked_at, source)
 
     def _waits_for_better(self, reply: dhcp6.Message) -> bool:
@@ -187,7 +193,9 @@ class Client6(Client):
     def _on_further(self, ia: dhcp6.Ia, asked_at: float, source: Answer) -> None:
         for lease in ia.leases:
             address = leasable(lease.address, lease.length)
-            if lease.valid_s:
+            if lease.preferred_s and ia.kind == self._kind:
+                self._further.pop(address, None)  # it is the client's ``address``
+            elif lease.valid_s:
                 until = self._further[address] = asked_at + lease.valid_s
                 self.world.addresses.bound(self.number, address, until, *source, "further")
             else:

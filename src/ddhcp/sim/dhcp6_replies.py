@@ -28,11 +28,11 @@ def restated(reply: dhcp6.Message, kind: int, address: int = 0, seconds: dict[in
 
 
 def grants(reply: dhcp6.Message, ia: dhcp6.Ia) -> list[Message]:
-    """Return an OFFER or ACK for each valid lease in an IA of an Advertise or Reply."""
+    """Return an OFFER or ACK for each preferred lease in an IA of an Advertise or Reply."""
     kind = c.OFFER if reply.kind == c6.ADVERTISE else c.ACK
     times = {c.OPT_T1: ia.t1_s, c.OPT_T2: ia.t2_s}
     return [
         restated(reply, kind, leasable(lease.address, lease.length), times | {c.OPT_LEASE_TIME: lease.valid_s})
         for lease in ia.leases
-        if lease.valid_s
+        if lease.preferred_s
     ]

@@ -7,6 +7,7 @@ import random
 import traceback
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from ..core import Node, NodeConfig
@@ -25,7 +26,7 @@ from .older_releases import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
-from .topology import MESH_LINK, client_link6, routed_address_of
+from .topology import MESH_LINK, Segment, client_link6, routed_address_of
 from .trace import describe
 
 ARP_DELAY_S = 0.002
@@ -59,6 +60,7 @@ class DdhcpHost(Host):
     ) -> None:
         super().__init__(number, engine, network, observer, realm, setup)
         self.config = config
+        self._segments = setup.segments
         self.node: Core | None = None
         self.installed: OlderRelease | None = None  # the release for the next start; None for the current one
         self.release: OlderRelease | None = None  # the release that was started last
@@ -128,8 +130,8 @@ class DdhcpHost(Host):
 
     def _client_links6(self) -> list[e.ClientLink6]:
         if self.setup.lan is not None:
-            return self.setup.lan.client_links6(self.number, self.mac, self.address)
-        return [client_link6(MESH_LINK, x.prefix, 1, self.mac, self.address) for x in self.setup.ipv6[:1]]
+            return self.setup.lan.client_links6(self._segments, self.number, self.mac, self.address)
+        return [client_link6(x, 1, self.mac, self.address) for x in self.setup.ipv6[:1]]
 
     def _client_links(self) -> list[e.ClientLink]:
         if self.setup.lan is not None:
@@ -202,6 +204,15 @@ class DdhcpHost(Host):
             self.defer(lambda: self.feed(e.Reconfigure(config)))
         elif self.is_up:
             self.feed(e.Reconfigure(config))
+
+    def renumber(self, segments: tuple[Segment, ...]) -> None:
+        """Give the machine's interfaces the IPv6 addresses for another version of the segments."""
+        before, self._segments = self._client_links6(), segments
+        for link in self._client_links6():
+            if link not in before and self.is_paused:
+                self.defer(partial(self.feed, e.ClientLink6Up(link)))
+            elif link not in before:
+                self.feed(e.ClientLink6Up(link))
 
     def step_wall_clock(self, seconds: float) -> None:
         super().step_wall_clock(seconds)

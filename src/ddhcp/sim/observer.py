@@ -28,9 +28,10 @@ from ..swarm import (
     read_extension,
 )
 from ..swarm.constants import WIDE
-from .addresses import as_text, is_ipv6, table_key
+from .addresses import as_text, is_ipv6, leasable, table_key
 from .engine import Engine
 from .setup import Setup
+from .topology import policy_of
 from .trace import Sink, Trace, describe
 
 _CLAIM = struct.Struct("!IHB")
@@ -108,6 +109,7 @@ class Observer:
         self.active_faults: dict[int, str] = {}
         self.disturbed_until = -math.inf  # the end of the faults of machines and links that have begun
         self._swarm = struct.pack("!IBB", setup.pool.prefix, setup.pool.prefix_len, setup.pool.block_size)
+        self._slots = policy_of(setup.ipv6).slots
         self._granters: dict[tuple[int, bytes], int] = {}
         self._acks: dict[int, deque[tuple[float, int, bytes, int | None]]] = {}
 
@@ -190,9 +192,11 @@ class Observer:
         pool = self.setup.pool
         for order in ("little", "big"):
             address = Address(int.from_bytes(field, "little" if order == "little" else "big"))
-            if address in pool:
+            is_slot = self._slots is not None and self._slots.run_at(address) is not None
+            if is_slot or address in pool:
+                leased = leasable(*self._slots.leased_at(address)) if self._slots and is_slot else address
                 for callback in self.on_lease_ack:
-                    callback(number, address, lease_s)
+                    callback(number, leased, lease_s)
                 return
 
     def _describe(self, command: int, data: bytes) -> str:

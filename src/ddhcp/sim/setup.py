@@ -113,10 +113,19 @@ class Setup:
         clients = range(self.ipv6[0].clients.start if self.ipv6 else self.clients)
         return (Segment(prefix, addresses, self.lease_s, clients, has_subnet=False), *self.ipv6)
 
+    def segments_of(self, version: int) -> tuple[Segment, ...]:
+        """Return the client networks in a version of the configuration."""
+        return self.edits[version - 1] if version else self.segments
+
     def block_of(self, address: int) -> BlockIndex | None:
         """Return the block of an address or prefix in a mesh; None for an address of another network."""
         pool = self.pool
         return pool.index_of(table_key(address)) if is_ipv6(address) or Address(address) in pool else None
+
+    def blocks_for(self, client: int) -> list[range]:
+        """Return the blocks of a client's range in a mesh."""
+        own = tuple(segment for segment in self.segments if client in segment.clients)
+        return self.pool.blocks_in(policy_of(own).slot_spans() or self.pool.spans)
 
     @property
     def longest_lease_s(self) -> int:
@@ -161,7 +170,7 @@ class Setup:
 
     def node_config(self, version: int = 0) -> NodeConfig:
         """Return a version of the ddhcp nodes' configuration. Raises :class:`~ddhcp.core.ConfigError`."""
-        segments = self.edits[version - 1] if version else self.segments
+        segments = self.segments_of(version)
         return NodeConfig(
             self.pool,
             block_timeout_s=self.block_timeout_s,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from functools import partial
 
 from ..core.events import ClientLink, ClientLink6
-from ..core.ipv6.prefix import Prefix, Range6
+from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
+from ..core.ipv6.slots import SCATTERED_FROM
 from ..core.policy import AddressRange, ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
 from ..primitives.identifiers import Address
 from .addresses import as_prefix, is_delegated, is_ipv6, leasables
@@ -23,6 +25,7 @@ LINK_LOCAL = 0xFE80 << 112
 DOCUMENTATION = 0x20010DB8 << 96  # 2001:db8::/32; the next 32 bits of a link's prefix are those of its IPv4 network
 DELEGATED = 0x3FFF << 112  # 3fff::/20, for documentation too (RFC 9637)
 DELEGATED_LENGTH = 56
+SITE_BITS = 80  # of a /48
 MAX_COUNTED = 1024  # addresses of an IPv6 range that the checks count; more are never in use
 
 
@@ -47,18 +50,23 @@ def duid_of(chaddr: bytes) -> bytes:
 
 
 def network6_of(prefix: int) -> int:
-    """Return the /64 of the link that has an IPv4 network."""
+    """Return the first /64 of the link that has an IPv4 network."""
     return DOCUMENTATION | prefix << 64
 
 
-def usable_addresses6(prefix: int) -> range:
-    """Return the IPv6 addresses for the hosts on the link that has an IPv4 network."""
-    return leasables(network6_of(prefix) + 0x100, 256)
+def usable_addresses6(network: int) -> range:
+    """Return the IPv6 addresses for the ranges and reservations of a /64."""
+    return leasables(network + 0x100, 256)
 
 
-def usable_prefixes(prefix: int, length: int = DELEGATED_LENGTH) -> range:
-    """Return the prefixes of a length for the routers on the link that has an IPv4 network. They fill a /48."""
-    return leasables(DELEGATED | prefix << 72, 1 << (length - 48), length)
+def default_addresses6(network: int) -> range:
+    """Return the addresses among which servers scatter the leases of a /64 without ranges."""
+    return leasables(network + SCATTERED_FROM, SCATTERED_FROM)
+
+
+def usable_prefixes(inside: int, length: int = DELEGATED_LENGTH) -> range:
+    """Return the prefixes of a length that fill the /48 around an address."""
+    return leasables(inside >> SITE_BITS << SITE_BITS, 1 << (length - 48), length)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +79,8 @@ class Segment:
     servers in different networks.
 
     The ``addresses`` may be IPv6 addresses or prefixes (:mod:`.addresses`); ``prefix`` then only names the link.
+    ``numbering``: which of its /64s the link has. ``deprecated``: a former one that is still valid. ``is_followed``:
+    the subnet is ``::/64``. ``preferred_s``: the preferred lifetime.
     """
 
     prefix: int
@@ -84,6 +94,10 @@ class Segment:
     static_address: int = 0
     is_remote: bool = False
     is_in_mesh: bool = False
+    numbering: int = 0
+    deprecated: int | None = None
+    is_followed: bool = False
+    preferred_s: int | None = None
 
     @property
     def is_ipv6(self) -> bool:
@@ -98,14 +112,28 @@ class Segment:
     @property
     def network6(self) -> int:
         """The /64 of the link."""
-        return network6_of(self.prefix)
+        return network6_of(self.prefix + self.numbering)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the IPv6 subnet has no ranges."""
+        return self.addresses == default_addresses6(self.network6)
+
+    @property
+    def relay6(self) -> int:
+        """The address of the link's DHCPv6 relay. It outlasts a renumbering, since the servers are edited in turn."""
+        return network6_of(self.prefix) + 1
+
+    def shares_subnet(self, other: Segment) -> bool:
+        """Return whether two segments are on one link and of one family."""
+        return self.prefix == other.prefix and self.is_ipv6 == other.is_ipv6
 
     def usable(self, servers: int) -> range:
         """Return the addresses or prefixes that ranges and reservations on a LAN may have."""
         if self.has_prefixes:
-            return usable_prefixes(self.prefix, as_prefix(self.addresses.start).length)
+            return usable_prefixes(as_prefix(self.addresses.start).first, as_prefix(self.addresses.start).length)
         if self.is_ipv6:
-            return usable_addresses6(self.prefix)
+            return usable_addresses6(self.network6)
         return range(self.prefix + FIRST_SERVER + servers, self.prefix + 255)
 
     def reserved_for(self, client: int) -> int | None:
@@ -165,8 +193,13 @@ def _as_range(addresses: range) -> AddressRange:
     return AddressRange(addresses[0], addresses[-1])
 
 
-def _as_range6(addresses: range) -> Range6:
-    return Range6(as_prefix(addresses[0]).first, as_prefix(addresses[-1]).first)
+def _as_range6(segment: Segment, addresses: range) -> Range6:
+    return Range6(_written(segment, addresses[0]), _written(segment, addresses[-1]))
+
+
+def _written(segment: Segment, address: int) -> int:
+    """Return an IPv6 address as the configuration has it: its suffix, if the subnet is ``::/64``."""
+    return as_prefix(address).first - (segment.network6 if segment.is_followed else 0)
 
 
 def _as_pool(prefixes: range) -> PrefixPool:
@@ -177,19 +210,24 @@ def _as_pool(prefixes: range) -> PrefixPool:
 
 def _subnet6(link: list[Segment]) -> Subnet6:
     """Return the IPv6 subnet for the segments of one link."""
+    first = link[0]
     return Subnet6(
-        Prefix(link[0].network6, 64),
-        ranges=tuple(_as_range6(x.addresses) for x in link if not x.has_prefixes),
+        ANY_LINK if first.is_followed else Prefix(first.network6, 64),
+        name=first.interface if first.is_followed else "",
+        ranges=tuple(_as_range6(x, x.addresses) for x in link if not x.has_prefixes and not x.is_whole),
         prefix_pools=tuple(_as_pool(x.addresses) for x in link if x.has_prefixes),
-        profile=Profile(lease_time_s=link[0].lease_s),
+        relays=(Prefix(first.relay6, 128),) if first.is_relayed and first.numbering else (),
+        profile=Profile(lease_time_s=first.lease_s, preferred_lifetime_s=first.preferred_s),
+        interface=first.interface if first.is_followed else "",
+        is_dynamic=not all(x.has_prefixes for x in link),
     )
 
 
-def _reservation(number: int, address: int) -> Reservation:
+def _reservation(segment: Segment, number: int, address: int) -> Reservation:
     host = partial(Reservation, (client_chaddr(number)[:6],))
-    if is_delegated(address):
+    if segment.has_prefixes:
         return host(prefix6=as_prefix(address))
-    return host(address6=as_prefix(address).first) if is_ipv6(address) else host(address=Address(address))
+    return host(address6=_written(segment, address)) if segment.is_ipv6 else host(address=Address(address))
 
 
 def policy_of(segments: tuple[Segment, ...]) -> Policy:
@@ -197,20 +235,26 @@ def policy_of(segments: tuple[Segment, ...]) -> Policy:
     ipv4, ipv6 = [x for x in segments if not x.is_ipv6], [x for x in segments if x.is_ipv6]
     links6 = {segment.prefix: [x for x in ipv6 if x.prefix == segment.prefix] for segment in ipv6}
     ranges = tuple(_as_range(segment.class_addresses) for segment in ipv4 if segment.class_addresses)
-    ranges6 = tuple(_as_range6(segment.class_addresses) for segment in ipv6 if segment.class_addresses)
+    ranges6 = tuple(_as_range6(segment, segment.class_addresses) for segment in ipv6 if segment.class_addresses)
     return Policy(
         subnets=tuple(segment.subnet() for segment in ipv4 if segment.has_subnet),
-        subnets6=tuple(map(_subnet6, links6.values())),
+        subnets6=tuple(_subnet6(link) for link in links6.values() if not link[0].is_followed),
+        followed6=tuple(_subnet6(link) for link in links6.values() if link[0].is_followed),
         ranges=tuple(_as_range(segment.addresses) for segment in ipv4 if not segment.has_subnet),
-        reservations=tuple(_reservation(*each) for segment in segments for each in segment.reservations),
+        reservations=tuple(_reservation(segment, *each) for segment in segments for each in segment.reservations),
         classes=(ClientClass("phones", (VENDOR_CLASS,), ranges=ranges, ranges6=ranges6),) if ranges or ranges6 else (),
         rapid_commit=bool(ipv6),
     )
 
 
-def client_link6(name: str, prefix: int, host_number: int, mac: bytes, link_local: bytes) -> ClientLink6:
-    """Return a server's IPv6 interface on the link that has an IPv4 network."""
-    return ClientLink6(name, mac, int.from_bytes(link_local, "big"), ((network6_of(prefix) + host_number, 64),))
+def client_link6(segment: Segment, host_number: int, mac: bytes, link_local: bytes) -> ClientLink6:
+    """Return a server's IPv6 interface for a segment."""
+    own = (network6_of(UPLINK_PREFIX) if segment.is_relayed else segment.network6) + host_number
+    former = [] if segment.deprecated is None else [network6_of(segment.prefix + segment.deprecated) + host_number]
+    return ClientLink6(
+        segment.interface, mac, int.from_bytes(link_local, "big"), tuple((x, 64) for x in (own, *former)),
+        lifetimes=tuple((x, 0.0, math.inf) for x in former),
+    )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,12 +278,13 @@ class Lan:
         addresses = {x.interface: x.server_address(number) for x in self.segments if not x.is_ipv6}
         return [ClientLink(name, x, PREFIX_LEN, self._mac(name, server_link_mac)) for name, x in addresses.items()]
 
-    def client_links6(self, number: int, server_link_mac: bytes, link_local: bytes) -> list[ClientLink6]:
-        """Return the IPv6 client interfaces of one server."""
-        addresses = {x.interface: x.server_address(number) for x in self.segments if x.is_ipv6}
+    def client_links6(
+        self, segments: tuple[Segment, ...], number: int, server_link_mac: bytes, link_local: bytes
+    ) -> list[ClientLink6]:
+        """Return the IPv6 client interfaces of one server, which has this version of the ``segments``."""
         return [
-            client_link6(name, x & ~255, x & 255, self._mac(name, server_link_mac), link_local)
-            for name, x in addresses.items()
+            client_link6(x, FIRST_SERVER + number, self._mac(name, server_link_mac), link_local)
+            for name, x in {x.interface: x for x in segments if x.is_ipv6}.items()
         ]
 
     def _mac(self, interface: str, server_link_mac: bytes) -> bytes:

@@ -320,6 +320,7 @@ class World:
         host = self.hosts[number]
         if isinstance(host, DdhcpHost):
             self.configurations.edit(number, version)
+            host.renumber(self.setup.segments_of(version))
             host.reconfigure(self.setup.node_config(version))
 
     def declare_down(self, number: int) -> None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from ..addresses import as_text
 from ..client import Client
 from ..observer import Observer
-from ..topology import MAX_COUNTED, Segment
+from ..topology import Segment
 
 IN_FLIGHT_S = 15.0  # an answer that was decided before an edit may wait this long for a slow disk or link
 ABSENT = -1  # in place of a client's number: a device that has been replaced
@@ -61,17 +61,6 @@ class Configurations:
         """Whether all nodes that remain have the same version."""
         return len({version for node, version in self._of_node.items() if node not in self._gone}) <= 1
 
-    def partly_known(self, within_s: float) -> frozenset[int]:
-        """Return the IPv6 addresses and prefixes that only some nodes have, or have had within so many seconds.
-
-        A server stores all leases of an IPv4 subnet, but only those of the IPv6 ranges that it has been given.
-        """
-        known = [
-            frozenset(x for segment in set(self._versions[version].values()) for x in _configured6(segment))
-            for version in self._in_force(within_s)
-        ]
-        return frozenset.union(*known) - frozenset.intersection(*known)
-
     def on_node(self, node: int, client: int) -> Segment:
         """Return a client's segment as one node has it."""
         return self._versions[self._of_node[node]][client]
@@ -84,10 +73,10 @@ class Configurations:
         """Return whether a node has a reservation of an address, or has just had one."""
         return any(address in self._reserved[version] for version in self._in_force(only=node))
 
-    def _in_force(self, within_s: float = IN_FLIGHT_S, only: int | None = None) -> list[int]:
+    def _in_force(self, only: int | None = None) -> list[int]:
         if not self._replaced_at:
             return [0]
-        since = self._observer.engine.now - within_s
+        since = self._observer.engine.now - IN_FLIGHT_S
         held = [*self._of_node.items(), *(key for key, at in self._replaced_at.items() if at >= since)]
         return sorted({version for node, version in held if only in (None, node)})
 
@@ -107,9 +96,3 @@ class Configurations:
         if segments and not any(segment.allows(client.number, client.address) for segment in segments):
             text = f"c{client.number} gets {as_text(client.address)}, which is reserved or outside its range"
             self._observer.violation("I13", text, address=client.address)
-
-
-def _configured6(segment: Segment) -> list[int]:
-    if not segment.is_ipv6:
-        return []
-    return [*segment.addresses[:MAX_COUNTED], *segment.class_addresses, *(x for _, x in segment.reservations)]

@@ -9,7 +9,6 @@ from ..client import Client
 from ..machine import Host
 from ..network import Network
 from ..observer import Observer
-from ..topology import MAX_COUNTED
 from .addresses import AddressChecker
 
 MIN_FREE_BLOCKS = 8  # free blocks per node, so that no node's share is empty
@@ -28,24 +27,17 @@ class OfferChecker:
         self.stable_at: float | None = None
         self.latencies: list[float] = []
 
-    def has_enough_free_blocks(self) -> bool:
-        """Return whether enough address blocks are free that no client should wait."""
+    def has_enough_free_blocks(self, client: int = 0) -> bool:
+        """Return whether enough blocks of a client's range are free that it should not wait."""
         now = self._observer.engine.now
         closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
-        pool = self._observer.setup.pool
+        extents = self._observer.setup.blocks_for(client)
         taken = sum(
             any(until + closed_s > now for _, until in record.claims.values())
             for index, record in self._observer.blocks.items()
-            if index < pool.block_count
+            if any(index in extent for extent in extents)
         )
-        return pool.block_count - taken >= MIN_FREE_BLOCKS * self._nodes
-
-    def _is_plentiful(self, client: Client) -> bool:
-        """Return whether a client's range has so many free blocks. Of IPv6 ranges, only a vast one counts."""
-        for segment in self._observer.setup.ipv6:
-            if client.number in segment.clients:
-                return bool(segment.addresses[MAX_COUNTED:])
-        return self.has_enough_free_blocks()
+        return sum(map(len, extents)) - taken >= MIN_FREE_BLOCKS * self._nodes
 
     def offered(self, client: Client) -> None:
         """Check how long a simulated client waited for its OFFER."""
@@ -60,7 +52,7 @@ class OfferChecker:
         if stable_at is None or since is None:
             return
         waited_s = self._observer.engine.now - max(since, stable_at)
-        if waited_s <= self.bound_s or not self._is_plentiful(client):
+        if waited_s <= self.bound_s or not self.has_enough_free_blocks(client.number):
             return
         host = client.host
         if host is not None and host.is_classic and host.clock.was_set_back:

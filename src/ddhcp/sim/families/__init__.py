@@ -58,7 +58,7 @@ LAN_FAMILIES = {
         "LAN: outages with IPv6 addresses and delegated prefixes",
     LanFamily(
         "ipv6-edits", (EDITS, EDITS, (*EDITS, *MAINTENANCE)), relay_share=0.2, segments=3, is_untidy=True, has_ipv6=True
-    ): "LAN: IPv6 ranges, prefix pools, their lengths and reservations are edited",
+    ): "LAN: IPv6 ranges, prefixes, lengths and lifetimes are edited",
 }  # fmt: skip
 
 FAMILIES = {

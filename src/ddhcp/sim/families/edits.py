@@ -11,11 +11,13 @@ from ..addresses import as_prefix, leasable, leasables
 from ..client_behaviour import Behaviour
 from ..fault import EDIT, MOVE, RUSH, STOP_S, Fault
 from ..setup import Setup
-from ..topology import DELEGATED_LENGTH, Segment
+from ..topology import DELEGATED_LENGTH, SITE_BITS, Segment, default_addresses6
 from .family import Fixed, chosen, prefix_len_for
 
 MESH_EDITS = 4  # in a run of the family "mesh-edits"
 SMALLEST_RANGE = 4
+RENUMBERED_SHARE = 0.3  # of the edits of IPv6
+NUMBERINGS = 3  # the /64s that a link has in turn
 
 # Takes the present segment, the addresses that hosts may have, and a random source.
 Edit = Callable[[Segment, range, random.Random], Segment]
@@ -98,13 +100,65 @@ OF_ADDRESSES: tuple[Edit, ...] = (*OF_RANGES, add_reservation, remove_reservatio
 OF_ANYTHING: tuple[Edit, ...] = (*OF_ADDRESSES, change_lease_time)
 
 
-def edits_for(segment: Segment, edits: tuple[Edit, ...]) -> tuple[Edit, ...]:
-    """Return the edits of a segment that correspond to these of IPv4. Addresses and prefixes share their lifetime."""
+def use_whole_subnet(segment: Segment, usable: range, rng: random.Random) -> Segment:
+    """Remove the range of an IPv6 subnet."""
+    return replace(segment, addresses=default_addresses6(segment.network6))
+
+
+def renumber(link: list[Segment], rng: random.Random) -> list[Segment]:
+    """Give an IPv6 link another /64, which it may have had before. Its prefix pool may move to another /48 too."""
+    old = link[0]
+    numbering = rng.choice([each for each in range(NUMBERINGS) if each != old.numbering])
+    deprecated = old.numbering if old.is_followed and rng.random() < 0.5 else None
+    steps = numbering - old.numbering
+    of_hosts, of_routers = leasable(steps << 64, 0), leasable(rng.choice((0, steps)) << SITE_BITS, 0)
+    moved = [_moved(x, of_routers if x.has_prefixes else of_hosts) for x in link]
+    return [replace(x, numbering=numbering, deprecated=deprecated) for x in moved]
+
+
+def _moved(segment: Segment, by: int) -> Segment:
+    addresses, of_class = (
+        range(x.start + by, x.stop + by, x.step) for x in (segment.addresses, segment.class_addresses)
+    )
+    reservations = tuple((client, address + by) for client, address in segment.reservations)
+    return replace(segment, addresses=addresses, class_addresses=of_class, reservations=reservations)
+
+
+def change_lifetimes(link: list[Segment], rng: random.Random) -> list[Segment]:
+    """Halve or double the valid lifetime of an IPv6 subnet, with a shorter preferred lifetime or without."""
+    lease_s = change_lease_time(link[0], range(0), rng).lease_s
+    preferred_s = rng.choice((None, max(1, lease_s * 3 // 4)))
+    return [replace(x, lease_s=lease_s, preferred_s=preferred_s) for x in link]
+
+
+def edited(
+    segments: tuple[Segment, ...], edits: tuple[Edit, ...], servers: int, rng: random.Random
+) -> tuple[Segment, ...]:
+    """Apply one of these edits to a segment of a LAN. An IPv6 one gets its counterpart, or is renumbered."""
+    segment = segments[rng.randrange(len(segments))]
+    link, usable = [x for x in segments if x.shares_subnet(segment)], segment.usable(servers)
+    if not segment.clients:
+        return segments
+    edit = rng.choice(edits)
     if not segment.is_ipv6:
-        return edits
-    edits = tuple(each for each in edits if each is not change_lease_time)
-    of_pools = dict(zip(OF_RANGES, (replace_pool, change_length) * 2, strict=True))
-    return tuple(of_pools.get(each, each) for each in edits) if segment.has_prefixes else edits
+        changed = [edit(segment, usable, rng)]
+    elif rng.random() < RENUMBERED_SHARE:
+        changed = renumber(link, rng)
+    elif edit is change_lease_time:
+        changed = change_lifetimes(link, rng)
+    else:
+        changed = [_edited6(x, edit, usable, rng) if x is segment else x for x in link]
+    return tuple(changed[link.index(x)] if x in link else x for x in segments)
+
+
+def _edited6(segment: Segment, edit: Edit, usable: range, rng: random.Random) -> Segment:
+    if segment.has_prefixes:
+        return (rng.choice((replace_pool, change_length)) if edit in OF_RANGES else edit)(segment, usable, rng)
+    if not segment.is_whole:
+        return (rng.choice((edit, use_whole_subnet)) if edit is widen_range else edit)(segment, usable, rng)
+    ranged = replace(segment, addresses=usable[: max(2 * SMALLEST_RANGE, 4 * len(segment.clients))])
+    changed = edit(ranged, usable, rng)
+    return use_whole_subnet(changed, usable, rng) if changed.addresses == ranged.addresses else changed
 
 
 def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_restart: bool) -> list[Fault]:

@@ -7,19 +7,22 @@ from dataclasses import replace
 
 from ..addresses import leasables
 from ..setup import Setup
-from ..topology import DELEGATED, DELEGATED_LENGTH, Segment, usable_addresses6, usable_prefixes
+from ..topology import DELEGATED, DELEGATED_LENGTH, Segment, default_addresses6, usable_addresses6, usable_prefixes
 from .family import Fixed
 from .ordinary import draw_setup
 
 ONLY_IPV6_SHARE = 1 / 3
 WHOLE_SUBNET_SHARE = 0.3
+FOLLOWED_SHARE = 0.5
 
 
 def with_ipv6(segments: list[Segment], rng: random.Random, *, is_edited: bool) -> list[Segment]:
     """Move the second and third of three IPv4 segments to the first's link, as IPv6 addresses and prefixes."""
     first, hosts, routers = segments
     on_link = [replace(x, prefix=first.prefix, lease_s=first.lease_s, is_relayed=first.is_relayed) for x in segments]
-    is_whole = not is_edited and rng.random() < WHOLE_SUBNET_SHARE
+    is_whole = rng.random() < WHOLE_SUBNET_SHARE
+    if is_edited and not first.is_relayed and rng.random() < FOLLOWED_SHARE:
+        on_link = [replace(x, is_followed=True) for x in on_link]
     if rng.random() < ONLY_IPV6_SHARE:  # the first clients are then on a second link
         first = _as_hosts(replace(first, prefix=hosts.prefix), rng, 0, is_whole=False)
     return [
@@ -31,16 +34,16 @@ def with_ipv6(segments: list[Segment], rng: random.Random, *, is_edited: bool) -
 
 def _as_hosts(segment: Segment, rng: random.Random, more: int, *, is_whole: bool) -> Segment:
     """Give a segment as many IPv6 addresses as it had, and ``more``; or the whole /64."""
-    usable = usable_addresses6(segment.prefix)
+    usable = usable_addresses6(segment.network6)
     size = min(len(usable), len(segment.addresses) + more)
     start = rng.randint(0, len(usable) - size)
     converted = _with_range(segment, usable[start : start + size], usable, rng)
-    return replace(converted, addresses=leasables(segment.network6, 1 << 64)) if is_whole else converted
+    return replace(converted, addresses=default_addresses6(segment.network6)) if is_whole else converted
 
 
 def _as_routers(segment: Segment, rng: random.Random) -> Segment:
     """Give a segment the smallest prefix pool that its clients fit in."""
-    usable = usable_prefixes(segment.prefix)
+    usable = usable_prefixes(DELEGATED | segment.prefix << 72)
     size = min(len(usable), 1 << max(3, len(segment.clients).bit_length()))
     start = rng.randrange(0, len(usable), size)
     return _with_range(segment, usable[start : start + size], usable, rng)

@@ -28,8 +28,7 @@ from ..fault import (
     Fault,
 )
 from ..setup import Setup
-from ..topology import Segment
-from .edits import OF_ADDRESSES, OF_ANYTHING, Edit, edits_for, roll_out
+from .edits import OF_ADDRESSES, OF_ANYTHING, Edit, edited, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
 BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
@@ -265,12 +264,7 @@ class Script:
 
     def _edited(self, edits: tuple[Edit, ...]) -> int:
         """Add a version of the configuration with one of these edits, and return its number."""
-        segments: list[Segment] = list(self._versions[-1])
-        position = self._rng.randrange(len(segments))
-        segment = segments[position]
-        usable, edits = segment.usable(self._setup.nodes), edits_for(segment, edits)
-        segments[position] = self._rng.choice(edits)(segment, usable, self._rng) if segment.clients else segment
-        self._versions.append(tuple(segments))
+        self._versions.append(edited(self._versions[-1], edits, self._setup.nodes, self._rng))
         return len(self._versions) - 1
 
     def rolling_upgrade(self) -> None:

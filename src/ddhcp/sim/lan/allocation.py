@@ -31,7 +31,7 @@ class AllocationChecker:
         self, observer: Observer, availability: Availability, configurations: Configurations, segment: Segment
     ) -> None:
         setup = observer.setup
-        leases_s = [x.lease_s for each in (setup.segments, *setup.edits) for x in each if x.prefix == segment.prefix]
+        leases_s = [x.lease_s for each in (setup.segments, *setup.edits) for x in each if x.shares_subnet(segment)]
         self._observer = observer
         self._availability = availability
         self._configurations = configurations

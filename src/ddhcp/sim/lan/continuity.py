@@ -49,15 +49,13 @@ class ContinuityChecker:
         self._configurations = configurations
         self._grants: dict[int, _Grant] = {}
         self._granted_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
-        self._ends_at: dict[int, float] = {}  # by address: when the last lease that was sent expires
         self._released: dict[int, tuple[bytes, int, float]] = {}  # by address: client, server, time
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         self._released.pop(message.yiaddr, None)
         if message.yiaddr:
-            now = self._granted_at[number, message.chaddr] = self._observer.engine.now
-            self._ends_at[message.yiaddr] = now + (message.lease_time_s or 0)
+            self._granted_at[number, message.chaddr] = self._observer.engine.now
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
@@ -163,19 +161,14 @@ class ContinuityChecker:
             grant.known_since.pop(number, None)
             grant.knew_before.discard(number)
 
-    def count_leased(self, addresses: frozenset[int]) -> int:
-        """Count the addresses whose leases a server may still list, if it knows only a bound on their last renewal."""
-        since = self._observer.engine.now - self._observer.setup.longest_lease_s
-        return sum(self._ends_at.get(address, -math.inf) > since for address in addresses)
-
-    def check_replicas(self, excused: frozenset[int]) -> None:
+    def check_replicas(self) -> None:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
         hosts = self._availability.hosts
         now = self._observer.engine.now
         is_mixed = now < self._availability.upgraded_at + self._availability.sync_s  # releases do not share replicas
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= now or grant.is_left or is_mixed or grant.address in excused:
+            if grant.until <= now or grant.is_left or is_mixed:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]

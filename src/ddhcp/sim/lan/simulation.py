@@ -82,11 +82,10 @@ class LanSimulation(Site):
             self._lost_disks.remove(number)
 
     def _check_redundancy(self) -> None:
-        partly_known = self.configurations.partly_known(self._availability.sync_s)
-        self._continuity.check_replicas(partly_known)
+        self._continuity.check_replicas()
         asking = [self.clients[number] for number, at in self._asked_at.items() if self.now <= at + IN_FLIGHT_S]
         in_flight = sum(1 + (isinstance(x, Client6) and x.is_router) for x in asking)  # a router may have two leases
-        check_health(self.observer, self._availability, in_flight + self._continuity.count_leased(partly_known))
+        check_health(self.observer, self._availability, in_flight)
 
     def thaw(self, number: int, seconds: float) -> None:
         super().thaw(number, seconds)
