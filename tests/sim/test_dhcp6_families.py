@@ -137,6 +137,15 @@ def test_every_invariant_holds_while_delegated_lengths_are_edited() -> None:
     assert report.violations == []
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed", [3000511, 3000518], ids=["a peer grants a reserved prefix", "a crash prolongs delegations"]
+)
+def test_seeds_that_once_failed(seed: int) -> None:
+    report, _ = Campaign("ipv6-edits", {"lease_s": 1200, "clients": 12}).run(seed)
+    assert report.violations == []
+
+
 def test_a_replaced_lease_stays_on_the_disks_until_the_reply_leaves() -> None:
     moved = replace(ROUTERS, addresses=leasables(DELEGATED + (8 << 72), 8, 56))
     checks = [Fault(MOVE, 500.0 + at / 100, 500.0 + at / 100, clients=(0,)) for at in range(1, 30)]

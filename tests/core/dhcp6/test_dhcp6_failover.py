@@ -283,6 +283,18 @@ def test_a_server_that_leaves_delegation_to_its_partner_reports_the_router_that_
     assert not lan.nodes[0].service.view(lan.now, ipv6=True).is_ok
 
 
+def test_servers_that_both_commit_rapidly_do_not_end_each_others_leases():
+    """During a renumbering, each takes itself for the only server of its subnet."""
+    lan = Lan6(policy=Policy(subnets6=(SUBNET,), rapid_commit=True))
+    lan.edit(0, subnets6=(EDITS["network"],))
+    lan.run_for(30)
+    lan.client(options={c.OPT_RAPID_COMMIT: b""}).boot()
+    lan.run_for(5)
+    granted = {text for _, reply in lan.answers6 if reply.kind == c.REPLY for text in valid(reply, PD)}
+    assert granted
+    assert granted <= {x.binding6.text for x in lan.disks[0].leases.values() if x.state == "leased"}
+
+
 def test_a_new_reservation_moves_its_host_and_the_present_address_can_be_reserved():
     lan = Lan6()
     stays, moves = lan.client(kinds=[NA]), lan.client(kinds=[NA])

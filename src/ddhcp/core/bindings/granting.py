@@ -119,15 +119,16 @@ class Granting(Component):
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
         # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
-        if other is not None and not (address >= FIRST_SLOT and (at == SELF or at in self._peers.partners)):
+        is_deferred = address >= FIRST_SLOT and (at == SELF or at in self._peers.partners)
+        if other is not None and not (is_deferred and other.state is LEASED):
             self._leave(other, address, request, now)
         return granted_s
 
-    def leave_former(self, slot: Address, key: bytes, now: float) -> None:
-        """End an IA's other binding in the pool of the slot that its Reply grants."""
-        is_stored = self._leases.has_block(self._context.pool.index_of(slot))
-        if is_stored and (other := self._leases.other_binding(slot, key)) is not None:
-            self._leave(other, slot, None, now)
+    def leave_former(self, former: Address, chosen: Address, key: bytes, now: float) -> None:
+        """End the binding that an IA had when it asked for the slot that its Reply grants."""
+        other = self._leases.at(former)
+        if other is not None and other.identity == key:
+            self._leave(other, chosen, None, now)
 
     def _begin(self, lease: Lease, term_s: int, now: float) -> None:
         """Prepare a new binding for replication."""
@@ -172,9 +173,13 @@ class Granting(Component):
         else:
             self._publisher.send_renewal(lease, now)
 
-    def describe(self, lease: Lease, ipv6: Binding6, now: float) -> None:
-        """Store and replicate where the client of a running lease is, without prolonging the lease."""
+    def describe(self, lease: Lease, key: bytes, ipv6: Binding6, now: float) -> None:
+        """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""
         if lease.ipv6 != ipv6 and self._authority.node_for(lease.address, now) == SELF:
+            if lease.identity != key:  # a peer grants a reserved slot knowing only the digest
+                granted_s, renewed_at = lease.granted_s, lease.renewed_at
+                self._leases.bind(lease.address, key, lease.chaddr, LEASED, lease.expires_at, lease.hostname)
+                lease.granted_s, lease.renewed_at = granted_s, renewed_at
             lease.describe(b"", b"", ipv6, -1, 0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 

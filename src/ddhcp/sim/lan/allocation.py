@@ -6,7 +6,7 @@ import itertools
 import math
 
 from ...dhcp import Message
-from ..addresses import as_text, is_delegated, overlap
+from ..addresses import as_text, is_delegated, overlap, table_key
 from ..checks.configurations import Configurations
 from ..client import Client
 from ..host import DdhcpHost
@@ -75,7 +75,7 @@ class AllocationChecker:
     def recovered(self, host: DdhcpHost) -> None:
         """Count a start after a crash as a renewal of the leases on that disk, within ``store.renewal-slack``."""
         for address, ends_at in self._ends_at.items():
-            row = host.disk.leases.get(address)
+            row = host.disk.leases.get(table_key(address))
             if row is not None and row.state == "leased":
                 until = min(ends_at + host.config.renewal_slack_s, self._observer.engine.now + self._longest_s)
                 self._prolonged_to[address] = max(until, self._prolonged_to.get(address, 0.0))

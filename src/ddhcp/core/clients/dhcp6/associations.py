@@ -94,7 +94,7 @@ class IaExchange(Exchange):
 
     def on_ack(self, address: Address, lease_s: int, is_rapid: bool, now: float) -> None:
         if self._is_awaited():
-            self._owner.forwarded_grants.note(address, self.chaddr, self.ipv6, now)
+            self._owner.forwarded_grants.note(address, self.key, self.ipv6, now)
             self._owner.on_ack(self._transaction, self._association, address, lease_s, now)
 
     def on_nak(self, reason: str, text: bytes, now: float) -> None:
@@ -266,6 +266,10 @@ class Associations(Component):
         if self._slots.run_at(slot) is not None:
             address, length = self._slots.leased_at(slot)
             exchange.ipv6 = transaction.location.of(association.identity, address, length)
+        if self._leases.has_block(self._context.pool.index_of(slot)):
+            # Not at the Reply: a partner may answer the same Solicit meanwhile, and each would end the other's lease.
+            other = self._leases.other_binding(slot, association.identity)
+            association.former = other.address if other is not None and other.state is LEASED else NO_ADDRESS
         if is_selecting:
             exchange.is_selecting, exchange.requested = True, slot
         else:
@@ -306,8 +310,8 @@ class Associations(Component):
         for association in transaction.associations:
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
-            if association.is_granted:
-                self._granting.leave_former(association.slot, association.identity, now)
+            if association.is_granted and association.former not in (NO_ADDRESS, association.slot):
+                self._granting.leave_former(association.former, association.slot, association.identity, now)
             for each in association.withdrawn:
                 slot = slot_of(each.address, each.length)
                 if not each.valid_s and slot != association.slot and self._holds(association, slot):

@@ -6,7 +6,7 @@ from typing import Final
 
 from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
-from ...ipv6.binding import Binding6
+from ...ipv6.binding import Binding6, ia_chaddr
 from ...state.component import Component, State
 from ...state.lease import LEASED
 from ...state.timers import Timers
@@ -22,15 +22,16 @@ class ForwardedGrants(Component):
         super().__init__(state)
         self._granting = granting
         self._due: Timers[Address] = Timers()
-        self._details: dict[Address, tuple[bytes, Binding6]] = {}  # by slot: chaddr and binding
+        self._details: dict[Address, tuple[bytes, Binding6]] = {}  # by slot: identity and binding
 
-    def note(self, slot: Address, chaddr: bytes, ipv6: Binding6 | None, now: float) -> None:
+    def note(self, slot: Address, identity: bytes, ipv6: Binding6 | None, now: float) -> None:
         """Have ``ipv6`` stored with a lease that was just acknowledged, unless it is there already."""
         lease = self._leases.at(slot)
         is_stored = self._leases.has_block(self._context.pool.index_of(slot))
         is_complete = lease is not None and lease.state is LEASED and lease.ipv6 == ipv6
         if ipv6 is not None and is_stored and not is_complete and len(self._details) < MAX_PENDING:
-            self._details[slot] = chaddr, ipv6
+            self._complete(slot, identity, ipv6, now)
+            self._details[slot] = identity, ipv6
             self._due.set(slot, now + REPLICATED_AFTER_S)
 
     def deadline(self) -> float:
@@ -40,6 +41,10 @@ class ForwardedGrants(Component):
     def run(self, now: float) -> None:
         """Complete the records that are due."""
         while (slot := self._due.pop(now)) is not None:
-            (chaddr, ipv6), lease = self._details.pop(slot), self._leases.at(slot)
-            if lease is not None and lease.state is LEASED and lease.chaddr == chaddr:
-                self._granting.describe(lease, ipv6.of(lease.identity, ipv6.address, ipv6.length), now)
+            identity, ipv6 = self._details.pop(slot)
+            self._complete(slot, identity, ipv6, now)
+
+    def _complete(self, slot: Address, identity: bytes, ipv6: Binding6, now: float) -> None:
+        lease = self._leases.at(slot)
+        if lease is not None and lease.state is LEASED and lease.chaddr == ia_chaddr(identity):
+            self._granting.describe(lease, identity, ipv6, now)

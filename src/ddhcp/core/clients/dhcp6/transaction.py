@@ -19,13 +19,13 @@ class Association:
     ``group``: what it asks for. An IA_NA is divided into one for each group of its link, which ``part`` numbers.
     ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
     ``withdrawn``: what the client must stop using. ``is_disputed``: a partner's configuration may have allowed that.
-    ``status``: why it gets nothing.
+    ``status``: why it gets nothing. ``former``: its other lease in that pool, which ends with the Reply.
     ``is_waiting``: it is queued for an address of ``pool``. ``attempts``: how often one was allocated for it.
     """
 
     __slots__ = (
-        "attempts", "chaddr", "decided_at", "group", "ia", "identity", "is_disputed", "is_done", "is_granted",
-        "is_waiting", "lease_s", "part", "pool", "slot", "status", "withdrawn",
+        "attempts", "chaddr", "decided_at", "former", "group", "ia", "identity", "is_disputed", "is_done",
+        "is_granted", "is_waiting", "lease_s", "part", "pool", "slot", "status", "withdrawn",
     )  # fmt: skip
 
     def __init__(self, ia: Ia, duid: bytes, group: int, part: int = 0) -> None:
@@ -34,7 +34,7 @@ class Association:
         self.group = group
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
         self.chaddr = ia_chaddr(self.identity)
-        self.slot = NO_ADDRESS
+        self.slot = self.former = NO_ADDRESS
         self.pool = self.lease_s = self.attempts = 0
         self.decided_at = math.inf
         self.withdrawn: list[IaLease] = []
