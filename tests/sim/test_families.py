@@ -164,6 +164,7 @@ REGRESSIONS = {
     "a replica renews under a claim that it knows only from a third party": ("sites", 103019, {}),
     "an older answer to a comparison replaces the latest when both are sent again": ("lend", 4000011, {}),
     "a stopped clock and a crash each prolong a lease": ("cascade", 4000005, {}),
+    "an offer hides a release from a server that resumes": ("clocks", 4001049, {}),
 }
 
 

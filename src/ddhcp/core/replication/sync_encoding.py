@@ -117,7 +117,9 @@ class Encoder(Component):
         leases = self._leases
         record = AddressRecord(address, leases.generation(address), leases.allocator(address) or self._context.address)
         lease = leases.at(address)
-        if lease is None or lease.state is OFFERED:
+        if lease is not None and lease.state is OFFERED:  # a member that was away needs to know of a release
+            lease = leases.last_client(address)
+        if lease is None:
             return record
         record.chaddr, record.identity, record.hostname = lease.chaddr, lease.identity, lease.hostname[:_MAX_TEXT]
         if lease.state is LEASED:
