@@ -43,6 +43,10 @@ def beacon_sender(data: bytes) -> NodeIdentity:
     return NodeIdentity(data[len(BEACON) : _RANK_AT])
 
 
+def _last_sign_at(peer: Peer) -> float:
+    return max(peer.heard_at, peer.beacon_at)
+
+
 class FailureDetector(Component):
     """Tracks the failover partners: the servers of the same client link or relayed subnets.
 
@@ -168,7 +172,7 @@ class FailureDetector(Component):
         """Return since when this node has listened for a peer in vain. Its own downtime does not count."""
         if self._listening_since == math.inf:
             return math.inf
-        return max(max(peer.heard_at, peer.beacon_at), min(self._listening_since, peer.silent_since))
+        return max(_last_sign_at(peer), min(self._listening_since, peer.silent_since))
 
     def silent_s(self, peer: Peer, now: float) -> float:
         """Return for how long this node has listened for a peer in vain, in this run and earlier ones."""
@@ -219,7 +223,10 @@ class FailureDetector(Component):
             self._send_beacon(peer)
 
     def _send_beacon(self, peer: Peer) -> None:
-        self._send(peer.partner_address, bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b"")
+        # A replacement has the address of a partner that is down, and would take that rank for its own.
+        sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
+        if _last_sign_at(peer) >= max(map(_last_sign_at, sharing)):
+            self._send(peer.partner_address, bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b"")
 
     def _send(self, address: Address, rank: bytes) -> None:
         route = self._link_to(address)
