@@ -27,7 +27,7 @@ class OfferChecker:
         self.stable_at: float | None = None
         self.latencies: list[float] = []
 
-    def has_enough_free_blocks(self, client: int = 0) -> bool:
+    def has_enough_free_blocks(self, client: int) -> bool:
         """Return whether enough blocks of a client's range are free that it should not wait."""
         now = self._observer.engine.now
         closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
