@@ -108,6 +108,9 @@ class SyncReceiver(Component):
         Of two sets for one block, one that is neither claimed nor in use gives way. Otherwise they merge.
         """
         replicas = self._replica_sets.get(index)
+        # A member that is down gets no answer, but is told to rejoin. Pruned in between, it would get neither.
+        if replicas is not None and not replicas.has_live(peer.address):
+            self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
         if replicas is not None and _is_other_set(replicas, section, peer):
             if not is_needed_there:
