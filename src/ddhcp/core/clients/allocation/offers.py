@@ -6,7 +6,7 @@ from functools import partial
 
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED, DECLINED
+from ...state.lease import ASSIGNED, DECLINED, is_used_by
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
 from .address_search import PROBE_PENDING, Resumption
@@ -53,7 +53,10 @@ class Offers(Component):
 
     def offer_remote(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer an address that a peer has confirmed. Returns False if it is not valid for the client."""
-        if not self._allocator.is_valid_for(address, exchange):
+        lease = self._leases.at(address)
+        # A replica that cannot commit has missed the DECLINE.
+        is_declined = lease is not None and lease.state is DECLINED and not is_used_by(lease, exchange.chaddr)
+        if is_declined or not self._allocator.is_valid_for(address, exchange):
             return False
         self._allocator.ensure_owner(address, now)
         self._wait_queue.served_elsewhere(exchange, now)
