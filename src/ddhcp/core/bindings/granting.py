@@ -145,6 +145,8 @@ class Granting(Component):
     def _limit_to_lead_time(self, lease: Lease, granted_s: int, now: float) -> int:
         """Shorten an unreplicated lease if it has replicas and none of them is going to answer."""
         lease.is_pending = self._partners.need_lead_time(self._replica_sets.at(lease.address), now)
+        if not lease.is_pending:
+            lease.held_until = 0.0  # store the change, or a restart would shorten the lease again
         if not lease.is_pending or self._ack_gate.can_wait(lease.address):
             return granted_s
         granted_s = min(granted_s, self._context.config.lead_time_s)
