@@ -84,7 +84,7 @@ class ExpiryAgreement(Component):
                 self._leases.taint(lease.address)
             self._leases.forget(lease)
         else:
-            self._leases.end(lease, LeaseState.EXPIRED if lease.released_at is None else LeaseState.RELEASED, now)
+            self._leases.end(lease, LeaseState.EXPIRED if lease.last_release() is None else LeaseState.RELEASED, now)
         if replicas.peers:
             self._context.count_for(lease.address, "leases_reclaimed")
         self._publisher.publish(lease.address, REASSIGN, now)
