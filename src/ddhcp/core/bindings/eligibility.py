@@ -23,7 +23,6 @@ from ..state.leases import SHORTEST_GRANT_S
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
-from .record_publisher import MAX_RENEWAL_DELAY_S
 
 _MAC_SIZE: Final = 6
 SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
@@ -312,7 +311,7 @@ class Eligibility(Component):
             return False  # the latest grant is this node's, and did not answer a duplicate of this request
         if occasion is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
-        if lease is not None and is_running and self._was_left_in_vain(lease, now):
+        if lease is not None and is_running and occasion is REBINDING and self._was_left_in_vain(lease, now):
             return False  # no configuration allows the address, and each node would leave it to the others
         is_unknown_here = self._leases.plan.scope_at(address) is None
         return any(
@@ -327,7 +326,7 @@ class Eligibility(Component):
         last = self._decisions.latest(lease.chaddr)
         if last is None or last.reason != Refusal.PARTNER_DIFFERS.value or last.address != lease.address:
             return False
-        return lease.renewed_at + SAME_GRANT_S < last.at < now - MAX_RENEWAL_DELAY_S - SAME_GRANT_S
+        return lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
 
     def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
         """Describe the client for which ``peer`` asks about ``address``.
