@@ -130,7 +130,8 @@ class RecordMerger(Component):
         is_same_client = belongs(ours, record.identity, record.chaddr)
         if record.state == wire.RECORD_FREE:
             return is_confirmed or not (is_same_client and record.flags & wire.IS_RELEASED)
-        is_better_known = is_confirmed and not record.flags & wire.IS_CONFIRMED
+        is_dated = record.flags & wire.IS_CONFIRMED and not record.flags & wire.IS_AGE_OF_GRANT
+        is_better_known = is_confirmed and not is_dated
         return (record.state == wire.RECORD_ENDED or is_better_known) and not is_same_client
 
     def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
