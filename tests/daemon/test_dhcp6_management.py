@@ -17,7 +17,7 @@ import pytest
 from ddhcp.control_protocol.client_search import matcher
 from ddhcp.control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from ddhcp.core import effects as f
-from ddhcp.core.events import DhcpReceived
+from ddhcp.core.events import ClientLink6Up, DhcpReceived
 from ddhcp.core.ipv6.binding import ia_chaddr, ia_identity
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Reservation
@@ -408,6 +408,18 @@ def test_clients_that_match_no_subnet_are_reported_if_that_looks_like_a_mistake(
     assert problems() == {}
     assert not lan.client(relays=[RELAY]).boot()
     assert "relay 2001:db8:1::fe on client0" in problems()["relay-dropped"]
+
+
+def test_a_subnet_that_has_left_its_link_is_reported_while_its_leases_run(make):
+    lan = make(policy=Policy(subnets6=(SUBNET,)))
+    assert lan.client().boot()
+    for number in lan.running():
+        own = ((address("2001:db8:7::2") + number, 64),)
+        lan.feed(number, ClientLink6Up(replace(lan.client_link6(number), addresses=own)))
+    lan.run_for(8)
+    assert not lan.client().boot()
+    problems = {each["name"]: each["text"] for each in lan.servers[0].ask("status")["problems"]}
+    assert "no interface is in 2001:db8:1::/64" in problems["interface-unserved"]
 
 
 def test_the_options_of_each_subnet_are_shown(make):
