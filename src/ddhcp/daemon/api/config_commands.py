@@ -36,7 +36,7 @@ from .arguments import (
     string_argument,
 )
 from .health import WARNING, Problem
-from .redundancy import new_ranges_warning, reservation_warning, stale_partner_warning
+from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
 from .upload import Upload
 
@@ -111,10 +111,12 @@ class ConfigCommands:
             return warning
         if all(peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner):
             return None
-        is_timed = any(_sets_lease_time(key, *values) for key, values in changed.items())
-        is_ended = any(_ends_reservation(key, *values) for key, values in changed.items())
-        if is_timed or is_ended:
-            return stale_partner_warning(inspect.redundancy(now), sets_lease_time=is_timed, ends_reservation=is_ended)
+        if any(_changes_length(key, *values) for key, values in changed.items()):
+            return stale_partner_warning(inspect.redundancy(now), "length of prefixes")
+        if any(_ends_reservation(key, *values) for key, values in changed.items()):
+            return stale_partner_warning(inspect.redundancy(now), "reservations")
+        if any(_sets_lease_time(key, *values) for key, values in changed.items()):
+            return lease_time_warning(inspect.redundancy(now))
         allocators = {}
         for key, (before, after) in changed.items():
             address = entries.reserved_address(key, after)
@@ -390,6 +392,13 @@ def _lease_time(seconds: int) -> str | None:
 
 def _ends_reservation(key: str, before: str | None, after: str | None) -> bool:
     return entries.reserved_address(key, before) not in (None, entries.reserved_address(key, after))
+
+
+def _changes_length(key: str, before: str | None, after: str | None) -> bool:
+    """Return whether a subnet gets a prefix pool that overlaps an earlier one with another delegated length."""
+    parsed = (entries.try_parse(key, value) for value in (before, after))
+    old, new = (each.get(dhcp.PREFIX_POOLS.name, ()) if isinstance(each, Mapping) else () for each in parsed)
+    return any(x.length != y.length and x.prefix.overlaps(y.prefix) for x in old for y in new)
 
 
 def _sets_lease_time(key: str, before: str | None, after: str | None) -> bool:

@@ -69,7 +69,7 @@ def is_off(peer: ReplicaPeerView) -> bool:
 
 def new_ranges_warning(view: RedundancyView) -> str | None:
     """Say why addresses that are added to the ranges now may be unusable, if a partner is interrupted."""
-    absent = [peer for peer in view.peers if peer.is_partner and peer.state != "up" and not is_off(peer)]
+    absent = [peer for peer in _absent_partners(view) if not is_off(peer)]
     if not absent:
         return None
     warning = f"No contact with {labels(absent)}: new addresses may be unusable until contact returns"
@@ -89,17 +89,25 @@ def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, 
     return None
 
 
-def stale_partner_warning(view: RedundancyView, *, sets_lease_time: bool, ends_reservation: bool) -> str | None:
-    """Say what follows if a missing partner does not know of a new lease time, or of a reservation's end."""
-    absent = [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
-    if absent and ends_reservation:
+def stale_partner_warning(view: RedundancyView, missed: str) -> str | None:
+    """Say what follows if a missing partner goes by the earlier ``missed``: reservations, or the length of prefixes."""
+    if absent := _absent_partners(view):
         return (
-            f"{labels(absent)} will go by the earlier reservations until contact returns, and may lease an address "
-            "twice by them. Do not let it serve without this node."
+            f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
+            "twice. Do not let it serve without this node."
         )
-    if absent and sets_lease_time:
+    return None
+
+
+def lease_time_warning(view: RedundancyView) -> str | None:
+    """Say what follows if a missing partner does not know of a new lease time."""
+    if absent := _absent_partners(view):
         return f"Leases stay within the longest time that {labels(absent)} knows, until it is back or retired."
     return None
+
+
+def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
+    return [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
 
 
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
