@@ -25,6 +25,7 @@ from .granting import Granting
 from .lease_time import LeaseTimes
 
 _MAC_SIZE: Final = 6
+_T2_SHARE: Final = 0.875  # of a lease (RFC 2131 4.4.5)
 SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
 
 
@@ -322,11 +323,12 @@ class Eligibility(Component):
         )
 
     def _was_left_in_vain(self, lease: Lease, now: float) -> bool:
-        """Return whether the client's previous request was left to the partners, and none has reported a renewal."""
+        """Return whether a lease is about to expire, although its previous request was left to the partners."""
         last = self._decisions.latest(lease.chaddr)
         if last is None or last.reason != Refusal.PARTNER_DIFFERS.value or last.address != lease.address:
             return False
-        return lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
+        is_ending = now > lease.renewed_at + _T2_SHARE * lease.term_s  # before that, a packet may have been lost
+        return is_ending and lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
 
     def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
         """Describe the client for which ``peer`` asks about ``address``.
