@@ -165,6 +165,7 @@ REGRESSIONS = {
     "an older answer to a comparison replaces the latest when both are sent again": ("lend", 4000011, {}),
     "a stopped clock and a crash each prolong a lease": ("cascade", 4000005, {}),
     "an offer hides a release from a server that resumes": ("clocks", 4001049, {}),
+    "a partner that was unplugged for weeks stays forgotten": ("unplugged", 6000038, {}),
     "one lost request makes a server refuse what its partner allows": ("readme", 6000008, {}),
     "a lease from before a suspension displaces a running one": ("paused", 5006008, {}),
     "a client that rebinds every few seconds is left to the partners for good": ("edits", 5005015, {}),

@@ -402,6 +402,8 @@ class Components(State):
         self.absences.review(now)
         self.supervisor.on_peer_changed(peer, now)
         if not peer.is_unreachable:
+            if self.context.has_partner and peer.is_ddhcp and not peer.partner_address:
+                self.discovery.probe(peer.address)  # only a HELLO makes a forgotten partner a partner again
             self.roster.on_peer_started(now)
             if self.dhcp6 is not None:
                 self.dhcp6.former_prefixes.review(now)
