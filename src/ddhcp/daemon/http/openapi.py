@@ -61,7 +61,8 @@ def _content(text: str, schema: Schema) -> dict[str, Any]:
 
 
 def _errors(*codes: int) -> dict[str, Any]:
-    return {str(code): _content(HTTPStatus(code).phrase, ERROR) for code in sorted({400, 401, 403, 503, *codes})}
+    of_any_request = (400, 401, 403, 408, 413, 421, 431, 503)
+    return {str(code): _content(HTTPStatus(code).phrase, ERROR) for code in sorted({*of_any_request, *codes})}
 
 
 def _extract_components(value: Any, schemas: dict[str, Schema]) -> Any:
