@@ -15,6 +15,7 @@ from ddhcp.core.policy import INFINITE_LEASE_S, Network, Policy, Reservation, Su
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from support.roaming_helpers import message
 from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 DOWN_S = 2 * LEASE_S + 100
@@ -640,3 +641,14 @@ def test_a_duplicate_of_an_acknowledged_reboot_gets_no_nak_while_the_reservation
         lan.client_sends(1, request)
     lan.run_for(3)
     assert {each.message.message_type for each in lan.answers} == {c.ACK}
+
+
+def test_a_request_that_the_partner_forwards_late_does_not_displace_the_clients_next_one():
+    lan = VirtualLan()
+    lan.delay_s = 0.05
+    offer = lan.exchange(c.DISCOVER, 1, at=1)
+    lan.answers.clear()
+    lan.client_sends(0, message(c.REQUEST, 1, 100, o50=offer.yiaddr))
+    lan.client_sends(1, message(c.REQUEST, 1, 101, o50=offer.yiaddr, o54=offer.server_identifier))
+    lan.run_for(1)
+    assert (101, c.ACK) in [(answer.message.xid, answer.message.message_type) for answer in lan.answers]

@@ -20,12 +20,14 @@ Reply = Callable[[int, float], None]  # called with the lease time in seconds an
 
 
 class _Waiting:
-    __slots__ = ("generation", "lease_s", "reply", "stored_at", "until")
+    """``replies``: to the latest request through each node. The client may await only one of them."""
 
-    def __init__(self, generation: int, lease_s: int, reply: Reply, until: float) -> None:
+    __slots__ = ("generation", "lease_s", "replies", "stored_at", "until")
+
+    def __init__(self, generation: int, until: float) -> None:
         self.generation = generation
-        self.lease_s = lease_s
-        self.reply = reply
+        self.lease_s = 0
+        self.replies: dict[NodeIdentity, Reply] = {}
         self.until = until
         self.stored_at: tuple[NodeIdentity, ...] = ()
 
@@ -48,9 +50,15 @@ class AckGate(Component):
 
     def wait(self, address: Address, lease_s: int, reply: Reply, now: float) -> None:
         """Reply once the pending binding of ``address`` is replicated, or after ``WAIT_S``."""
-        earlier = self._waiting.get(address)
-        until = now + WAIT_S if earlier is None else earlier.until
-        self._waiting[address] = _Waiting(self._leases.generation(address), lease_s, reply, until)
+        lease, generation, waiting = (
+            self._leases.at(address),
+            self._leases.generation(address),
+            self._waiting.get(address),
+        )
+        if waiting is None or waiting.generation != generation:
+            waiting = self._waiting[address] = _Waiting(generation, now + WAIT_S if waiting is None else waiting.until)
+        assert lease is not None
+        waiting.lease_s, waiting.replies[lease.place] = lease_s, reply
 
     def on_stored(self, event: RecordsStored, now: float) -> None:
         """Handle a replica set member's acknowledgement of lease records."""
@@ -88,7 +96,8 @@ class AckGate(Component):
             lease.is_pending = not waiting.stored_at
             lease_s = min(lease_s, self._context.config.lead_time_s) if lease.is_pending else lease_s
         if now <= waiting.until + WAIT_S:  # after a later ACK, the lease would outlast its record
-            waiting.reply(lease_s, now)
+            for reply in waiting.replies.values():
+                reply(lease_s, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next send the ACKs that wait for replication, infinity if never."""
