@@ -244,7 +244,7 @@ class Components(State):
 
         # clients: message handlers
         discovers = self._discovers = DiscoverHandler(
-            self, lookup, exchanges, allocator, conflicts, offers, reserved, wishes
+            self, lookup, exchanges, allocator, conflicts, self.wait_queue, offers, reserved, wishes
         )
         ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)

@@ -8,7 +8,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Limits, Policy, Reservation
 from ddhcp.dhcp import constants as c
-from support.roaming_helpers import SERVER_ID, message, replies_to
+from support.roaming_helpers import SERVER_ID, chaddr, message, replies_to
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 120
@@ -136,3 +136,17 @@ def test_a_host_whose_reserved_address_another_node_is_claiming_is_not_lent_any_
         swarm.feed(number, e.DhcpReceived("client0", message(c.DISCOVER, 50, 51).encode(), 0, 0xFFFFFFFF))
     swarm.run_for(8)
     assert swarm.answers[before].message.yiaddr == reserved
+
+
+def test_a_waiting_client_that_starts_over_is_answered_with_its_new_xid():
+    swarm = swarm_with_exhausted_node(config=replace(CONFIG, replicas=0))
+    swarm.cut = lambda sender, receiver: True
+    assert replies_to(swarm, 0, message(c.DISCOVER, 50, 1), 1) == []
+    (held,) = [lease.address for lease in swarm.nodes[0].leases() if lease.chaddr == chaddr(1)]
+    (elsewhere,) = swarm.nodes[1].own_blocks(swarm.now)
+    swarm.answers.clear()
+    again = message(c.DISCOVER, 50, 2, o50=CONFIG.pool.first_address(elsewhere) + 3)  # which begins a lookup
+    for each in (again, message(c.RELEASE, 1, ciaddr=held, o54=SERVER_ID)):
+        swarm.feed(0, e.DhcpReceived("client0", each.encode(), 0, c.BROADCAST_ADDRESS))
+    swarm.run_for(2)
+    assert {(answer.message.xid, answer.message.yiaddr) for answer in swarm.answers} == {(2, held)}

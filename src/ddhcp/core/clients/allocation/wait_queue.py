@@ -79,6 +79,12 @@ class WaitQueue(Component):
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
 
+    def update(self, exchange: Exchange) -> None:
+        """Let a client's new DISCOVER replace its queued one, whose xid the client may no longer accept."""
+        for kind in (_RESERVED, _KNOWN, _NEW) if self._demand.total else ():
+            if (client := self._queues.get((exchange.policy.scope, kind), {}).get(exchange.key)) is not None:
+                client.exchange = exchange
+
     def remove(self, exchange: Exchange) -> None:
         """Remove a client from the queue for free addresses, because it was served or has timed out."""
         if not self._demand.total:

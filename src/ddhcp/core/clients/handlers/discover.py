@@ -9,6 +9,7 @@ from ...state.lease import ASSIGNED
 from ..allocation.allocator import Allocator
 from ..allocation.offers import Offers
 from ..allocation.reserved_offers import ReservedOffers
+from ..allocation.wait_queue import WaitQueue
 from ..allocation.wished_blocks import WishedBlocks
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
@@ -24,6 +25,7 @@ class DiscoverHandler(Component):
         exchanges: Exchanges,
         allocator: Allocator,
         conflicts: ConflictDetector,
+        wait_queue: WaitQueue,
         offers: Offers,
         reserved: ReservedOffers,
         wishes: WishedBlocks,
@@ -33,6 +35,7 @@ class DiscoverHandler(Component):
         self._exchanges = exchanges
         self._allocator = allocator
         self._conflicts = conflicts
+        self._wait_queue = wait_queue
         self._offers = offers
         self._reserved = reserved
         self._wishes = wishes
@@ -46,6 +49,7 @@ class DiscoverHandler(Component):
         if policy.v6only and exchange.prefers_ipv6_only():
             self._offers.offer_ipv6_only(exchange, now)
             return
+        self._wait_queue.update(exchange)
         lease = self._leases.in_scope(policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and self._conflicts.probe_holder(
             exchange, lease, now, self._exchanges.continuation(exchange, self.handle)
