@@ -173,3 +173,31 @@ def test_a_suspension_does_not_make_a_release_look_later_than_the_clients_return
     suspend_and_resume(lan, 1000)
     heal(lan)
     assert lan.storing(lan.held[client]) == [0, 1]
+
+
+def test_a_step_of_the_wall_clock_does_not_let_a_crashed_partner_undo_a_release():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.kill(1)
+    lan.give_back(client, at=0)
+    lan.feed(0, e.ClockStoodStill(3000))
+    lan.start(1)
+    assert lan.storing(lan.held[client]) == []
+    assert is_withheld(lan, client)
+
+
+@pytest.mark.parametrize("trips", range(1, 10))
+def test_a_lease_outlasts_a_release_whose_news_it_crosses(trips):
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.kill(1)
+    lan.give_back(client, at=0)
+    lan.run_for(30)
+    lan.delay_s = 0.05
+    lan.restart(1)
+    lan.run_for(trips * lan.delay_s)
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.run_for(60)
+    assert lan.storing(lan.held[client]) == [0, 1]

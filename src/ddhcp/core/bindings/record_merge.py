@@ -14,6 +14,7 @@ from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..ipv6.binding import read_relay_field
+from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
@@ -35,6 +36,20 @@ from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
 
 _DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
+
+
+def _has_agreed_too_soon(ours: Lease, record: AddressRecord, now: float) -> bool:
+    """Return whether a member accepted a release that predates its last grant. A proposal does not date the release."""
+    is_dated = record.flags & _DATES_GRANT and not record.flags & wire.IS_AGE_OF_GRANT
+    if (
+        ours.released_at is None
+        or not is_dated
+        or record.flags & wire.IS_RELEASED
+        or not record.flags & wire.HAS_AGREED
+    ):
+        return False
+    granted_at = now - record.granted_ago_ms / 1000
+    return ours.released_at + 2 * TRANSIT_S < granted_at and now < granted_at + record.term_s
 
 
 class RecordMerger(Component):
@@ -77,7 +92,7 @@ class RecordMerger(Component):
             else:
                 self._adopt(record, ours, sender, now)
             ours = self._leases.binding(record.address)
-        elif ours is not None and record.state == wire.RECORD_LEASED:
+        elif ours is not None and (record.state == wire.RECORD_LEASED or _has_agreed_too_soon(ours, record, now)):
             self._on_renewed(ours, record, sender, now)
             return ours.has_agreed
         if ours is None:
@@ -141,9 +156,10 @@ class RecordMerger(Component):
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
-        released_at -= self._context.absence.missed_since(released_at)
+        # A step of the wall clock looks like a suspension. Only a grant that is dated outweighs that doubt.
         if record.flags & wire.IS_AGE_OF_GRANT:
             return now - record.age_s <= released_at
+        released_at -= self._context.absence.missed_since(released_at)
         # A sender that only stores the lease cannot date the grant. The expiry bounds it.
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:

@@ -16,7 +16,7 @@ from ..authority.standing import Standing
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
-from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
+from ..state.lease import DECLINED, HELD, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
 from .channel import Channel, Update
 
@@ -135,7 +135,7 @@ class Encoder(Component):
                 record.flags |= wire.IS_UNSHARED
         record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
-        if lease.state is LEASED and (granted_at := self._estimate_grant(lease)) is not None:
+        if lease.state in HELD and (granted_at := self._estimate_grant(lease)) is not None:
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
