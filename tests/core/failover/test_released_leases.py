@@ -175,13 +175,17 @@ def test_a_suspension_does_not_make_a_release_look_later_than_the_clients_return
     assert lan.storing(lan.held[client]) == [0, 1]
 
 
-def test_a_step_of_the_wall_clock_does_not_let_a_crashed_partner_undo_a_release():
-    lan = VirtualLan()
-    (client,) = lan.arrive(1, at=0)
+@pytest.mark.parametrize(("servers", "renewed_at"), [(2, 0), (3, 0), (3, 2)])
+def test_a_step_of_the_wall_clock_does_not_undo_a_release(servers, renewed_at):
+    lan = VirtualLan(servers)
+    (client,) = lan.arrive(1, at=servers - 1)
+    lan.run_for(60)
+    lan.renew_by_unicast([client], at=renewed_at)
     lan.run_for(60)
     lan.kill(1)
     lan.give_back(client, at=0)
     lan.feed(0, e.ClockStoodStill(3000))
+    lan.run_for(60)
     lan.start(1)
     assert lan.storing(lan.held[client]) == []
     assert is_withheld(lan, client)

@@ -38,6 +38,12 @@ _DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets o
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
 
+def _expires_by_senders_grant(record: AddressRecord) -> bool:
+    """Return whether a record dates its sender's last grant, and nothing has prolonged the lease since."""
+    is_prolonged = record.remaining_s + record.granted_ago_ms / 1000 > record.term_s + ROUNDING_S
+    return bool(record.flags & _DATES_GRANT) and not is_prolonged
+
+
 def _has_agreed_too_soon(ours: Lease, record: AddressRecord, now: float) -> bool:
     """Return whether a member accepted a release that predates its last grant. A proposal does not date the release."""
     is_dated = record.flags & _DATES_GRANT and not record.flags & wire.IS_AGE_OF_GRANT
@@ -156,14 +162,15 @@ class RecordMerger(Component):
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
-        # A step of the wall clock looks like a suspension. Only a grant that is dated outweighs that doubt.
         if record.flags & wire.IS_AGE_OF_GRANT:
             return now - record.age_s <= released_at
-        released_at -= self._context.absence.missed_since(released_at)
         # A sender that only stores the lease cannot date the grant. The expiry bounds it.
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
+        # A step of the wall clock looks like a suspension. Only a dated grant that is news gains from that doubt.
+        if _expires_by_senders_grant(record) and abs(granted_at - ours.renewed_at) > ROUNDING_S:
+            released_at -= self._context.absence.missed_since(released_at)
         return granted_at <= released_at
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
@@ -261,10 +268,8 @@ class RecordMerger(Component):
         A restart extends a lease, and so does a stop of the sender's clock. If that earned new slack, repeated
         restarts would keep the lease from expiring.
         """
-        ago_s = record.granted_ago_ms / 1000
-        is_recent = record.flags & _DATES_GRANT and ago_s <= MAX_RENEWAL_DELAY_S + ROUNDING_S
-        is_renewal = is_recent and record.remaining_s + ago_s <= record.term_s + ROUNDING_S
-        return self._context.config.renewal_slack_s if is_renewal else 0
+        is_recent = record.granted_ago_ms / 1000 <= MAX_RENEWAL_DELAY_S + ROUNDING_S
+        return self._context.config.renewal_slack_s if is_recent and _expires_by_senders_grant(record) else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
