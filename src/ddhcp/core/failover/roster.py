@@ -140,7 +140,7 @@ class RosterExchange(Component):
             peer, at = self._peers.get(entry.node), now - entry.age_s
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
-            is_silent = peer is None or (max(peer.heard_at, peer.beacon_at) < at - 1 and not self._may_answer(peer))
+            is_silent = peer is None or (peer.last_sign_at < at - 1 and not self._may_answer(peer))
             if entry.verdict == IS_RETIRED and is_silent and peer is not None:
                 self.retire(entry.node, at, now)
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:

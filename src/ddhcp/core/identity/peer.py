@@ -160,6 +160,11 @@ class Peer:
         """Whether the peer was declared down and has sent nothing since."""
         return self.gone_at < math.inf
 
+    @property
+    def last_sign_at(self) -> float:
+        """When the peer was last heard on any link."""
+        return max(self.heard_at, self.beacon_at)
+
     def has_beacon(self, heartbeat_s: float, now: float) -> bool:
         """Return whether a failover partner has recently shown on a client link that it is alive."""
         return now - self.beacon_at < MISSED_BEACONS * heartbeat_s

@@ -43,10 +43,6 @@ def beacon_sender(data: bytes) -> NodeIdentity:
     return NodeIdentity(data[len(BEACON) : _RANK_AT])
 
 
-def _last_sign_at(peer: Peer) -> float:
-    return max(peer.heard_at, peer.beacon_at)
-
-
 class FailureDetector(Component):
     """Tracks the failover partners: the servers of the same client link or relayed subnets.
 
@@ -172,7 +168,7 @@ class FailureDetector(Component):
         """Return since when this node has listened for a peer in vain. Its own downtime does not count."""
         if self._listening_since == math.inf:
             return math.inf
-        return max(_last_sign_at(peer), min(self._listening_since, peer.silent_since))
+        return max(peer.last_sign_at, min(self._listening_since, peer.silent_since))
 
     def silent_s(self, peer: Peer, now: float) -> float:
         """Return for how long this node has listened for a peer in vain, in this run and earlier ones."""
@@ -225,7 +221,7 @@ class FailureDetector(Component):
     def _send_beacon(self, peer: Peer) -> None:
         # A replacement has the address of a partner that is down, and would take that rank for its own.
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
-        if _last_sign_at(peer) >= max(map(_last_sign_at, sharing)):
+        if all(peer.last_sign_at >= other.last_sign_at for other in sharing):
             self._send(peer.partner_address, bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b"")
 
     def _send(self, address: Address, rank: bytes) -> None:
