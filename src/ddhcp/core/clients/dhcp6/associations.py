@@ -25,7 +25,7 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
-from ...state.lease import ASSIGNED, HELD, LEASED
+from ...state.lease import ASSIGNED, HELD, LEASED, OFFERED
 from ...state.limits import remember
 from ..admission.gate import Admission
 from ..exchange import Exchange
@@ -128,7 +128,7 @@ class Associations(Component):
         self._prefixes = prefixes
         self._clones = Clones(state)
         self.transactions = transactions
-        transactions.on_reply = self._release_withdrawn
+        transactions.on_reply = self._on_reply
         self.forwarded_grants = forwarded_grants
         self.recent: OrderedDict[bytes, tuple[bytes, Binding6]] = OrderedDict()
 
@@ -305,6 +305,21 @@ class Associations(Component):
         if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
             return IaLease(named.address, named.length)
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
+
+    def _on_reply(self, transaction: Transaction, now: float) -> None:
+        if transaction.commits:
+            self._release_withdrawn(transaction, now)
+        elif any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b"")):
+            self._withdraw_partial_offers(transaction)
+
+    def _withdraw_partial_offers(self, transaction: Transaction) -> None:
+        """Set nothing aside for a client that keeps soliciting while an IA gets nothing, as many routers do."""
+        if all(each.status is None for each in transaction.associations):
+            return
+        for each in transaction.associations:
+            offer = self._leases.at(each.slot) if each.slot else None
+            if offer is not None and offer.state is OFFERED and offer.chaddr == each.chaddr:
+                self._granting.withdraw_offer(offer)
 
     def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
         for association in transaction.associations:
