@@ -252,6 +252,15 @@ def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
         lan.run_for(1.03 * LONG_S)
 
 
+def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
+    lan.stop(2)
+    for number in (a, 1 - a):
+        lan.stop(number)
+        lan.start(number)
+    assert [standing(lan, number) for number in (0, 1)] == ["current", "current"]
+    assert len(lan.arrive(SIZE)) >= SIZE - KEPT
+
+
 def test_a_server_that_cannot_tell_how_long_it_was_off_waits_for_its_partner(lan, a):
     staying = lan.arrive(6)
     lan.stopped.update((0, 1))

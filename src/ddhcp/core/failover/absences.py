@@ -142,7 +142,8 @@ class Absences(Component):
         if standing.state is WAITING:
             return
         if is_vouched:
-            is_confirmed = not missing or not standing.is_back_from_stop
+            # A missing partner may still count this node as stopped, unless it has handed over itself.
+            is_confirmed = not standing.is_back_from_stop or all(map(self._partners.is_stopped, missing))
         else:
             is_confirmed = not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
         if is_confirmed:
