@@ -652,3 +652,16 @@ def test_a_request_that_the_partner_forwards_late_does_not_displace_the_clients_
     lan.client_sends(1, message(c.REQUEST, 1, 101, o50=offer.yiaddr, o54=offer.server_identifier))
     lan.run_for(1)
     assert (101, c.ACK) in [(answer.message.xid, answer.message.message_type) for answer in lan.answers]
+
+
+def test_a_reserved_host_that_asks_while_both_servers_start_gets_its_address():
+    address = 0x0A000026  # outside the range
+    lan, _ = pair(4, policy=reserving((900, address)))
+    for number in (0, 1):
+        lan.restart(number)
+    lan.run_for(0.5)
+    lan.answers.clear()
+    for number in (0, 1):
+        lan.client_sends(number, message(c.DISCOVER, 900))
+    lan.run_for(20)
+    assert {answer.message.yiaddr for answer in lan.answers} == {address}

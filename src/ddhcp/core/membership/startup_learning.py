@@ -16,6 +16,7 @@ from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
 from .claim_sync import ClaimSync
 from .discovery import PeerDiscovery
 from .reply_jitter import spread_s
@@ -85,6 +86,7 @@ class Learning(Component):
         """End the learning phase once the peers' block claims are known."""
         if self.is_running and (now >= self._latest_end() or (now >= self._check_at and self._check(now))):
             self.is_running = False
+            self._context.internal_events.append(AddressesFree())  # a reserved address needs no claim to follow
             self._context.effects.append(RunHook(("endlearning",)))
             self._context.log(logging.INFO, "learning-ended", known_blocks=len(self._table.known))
 
