@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from test_recovery import LEAD_S, POOL, SIZE
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.dhcp import constants as c
 from support.watched_lan import WatchedLan
+
+
+def without(address):
+    """Return a policy whose range is the larger part of the pool beside an address."""
+    above, below = AddressRange(address + 1, POOL.prefix + SIZE), AddressRange(POOL.prefix + 1, address - 1)
+    return Policy(ranges=(above if address < POOL.prefix + 30 else below,))
 
 
 def test_a_shorter_ack_for_the_same_request_does_not_shorten_the_binding():
@@ -28,14 +35,18 @@ def test_a_server_with_another_range_leaves_a_client_to_the_partner_whose_renewa
     lan.renew_by_unicast([client], at=0)
     lan.restart(0)  # before it has passed the renewal on
     address = lan.held[client]
-    others = (
-        AddressRange(address + 1, POOL.prefix + SIZE)
-        if address < POOL.prefix + 30
-        else AddressRange(POOL.prefix + 1, address - 1)
-    )
-    lan.edit(Policy(ranges=(others,)), at=1)
+    lan.edit(without(address), at=1)
     lan.run_for(95)
     assert lan.kinds(c.REQUEST, client, o50=address) == {c.ACK}
+
+
+@pytest.mark.parametrize("edited", [0, 1])
+def test_a_server_with_another_range_leaves_a_client_to_the_partner_on_whose_behalf_it_has_granted(edited):
+    lan = WatchedLan(pool=POOL)
+    address = lan.exchange(c.DISCOVER, 1, at=edited).yiaddr
+    assert lan.join(1, at=1 - edited, wish=address) == address
+    lan.edit(without(address), at=edited)
+    assert lan.kinds(c.REQUEST, 1, o50=address) == {c.ACK}
 
 
 def test_the_share_of_one_of_four_partners_is_usable_a_lead_time_after_it_is_declared_down():

@@ -308,7 +308,8 @@ class Eligibility(Component):
             return False
         lease = self._leases.at(address)
         is_running = lease is not None and lease.state is LEASED and client.owns(lease)
-        if lease is not None and is_running and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
+        is_here = lease is not None and is_running and lease.place == SELF  # else the partner's configuration applied
+        if lease is not None and is_here and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
             return False  # the latest grant is this node's, and did not answer a duplicate of this request
         if occasion is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
