@@ -29,6 +29,7 @@ HARD = [
     ("one-link-never", "cut-lan reserve crash0 peer-down@1"),
     ("cable", "stop-all start-blocked1 crash1 start-behind0 clone1 start1 time"),
     ("one-link-never", "cut-lan peer-down@0 retire@0 retire@1"),
+    ("routed", "stop1 cut-sync start1 reserve"),
 ]
 
 

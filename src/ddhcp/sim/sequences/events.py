@@ -160,8 +160,8 @@ def _reserve(stage: Stage, host: DdhcpHost) -> None:
     address = unused[len(unused) // 2] if unused else RANGES[-1].stop + len(segment.reservations)
     views = stage.status(host)
     phases = {peer.phase for peer in views.peers}
-    if "stopped" in phases:
-        stage.judge.misled.update(other.number for other in stage.servers if not other.is_up)
+    stopped = {peer.address for peer in views.peers if peer.phase == "stopped"}  # it may be back, and unheard
+    stage.judge.misled.update(other.number for other in stage.servers if other.identity in stopped)
     _edit(stage, host, reservations=(*segment.reservations, (device.number, address)))
     stage.run_for(NOTICED_S)
     device.join(host)

@@ -30,7 +30,8 @@ class Judge:
     """Records leases, and reports the broken promises P1 (renewal), P2 (duplicates) and P3 (waits).
 
     ``misled``: the servers that lack something which only a partner can tell them. They were declared down, have lost
-    their disk, or were stopped when an address was reserved. ``excused``: how much harm no protocol could have avoided.
+    their disk, or counted as stopped when an address was reserved.
+    ``excused``: how much harm no protocol could have avoided.
     """
 
     def __init__(self, observer: Observer) -> None:
