@@ -1,4 +1,4 @@
-/* The rules for two failover partners (docs/protocol.md, rules 10 to 13), for one address and two clients.
+/* The rules for two failover partners (docs/protocol.md, rules 8 and 10 to 13), for one address and two clients.
  *
  * Property: the address is never leased to two clients at once, unless a run is excused (see below).
  *
@@ -8,6 +8,9 @@
 
 #ifndef TIMER
 #define TIMER 1 /* failover.peer-down-after: 1 "auto", 0 "never" */
+#endif
+#ifndef RESERVES
+#define RESERVES 0 /* the operator's edit: 1 reserves the address, 0 raises the lease time */
 #endif
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
@@ -23,6 +26,7 @@
 #define DEMOTED_RENEWS_OWN 10   /* such a server renews only the leases that it granted last; the others may be stale */
 #define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
 #define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
+#define RESERVED_NEEDS_PARTNER 13 /* any server binds a reserved address, once its partner knows that or has stopped */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -48,6 +52,7 @@ typedef Server {
     bit has_bound; /* any address, since the last synchronisation */
     bit is_unconfirmed;
     bit has_handed_over;
+    bit is_reserved; /* for client 2 */
     bit partner_stopped;
     bit partner_down;
     byte takeover_in; /* ticks until a partner that is down can have no unknown lease */
@@ -56,11 +61,13 @@ typedef Server {
 
 Server server[2];
 byte known_lease_time = LEAD; /* at the last synchronisation; every server waits at least this long */
+bit is_reservation_known; /* at the last synchronisation */
 bit is_linked = 1; /* the client link carries beacons */
 
 /* The ground truth, since the last synchronisation. A run is excused once a server has been down for longer than
  * its partner's wait, and has run unheard. So is a run in which a client changed sides in a partition, if a server
- * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts. */
+ * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts.
+ * The last excuse: a free address that a stopped server has kept is leased under a reservation which it has missed. */
 byte holder, holder_remaining;
 bit granter, was_wrong[2], is_overdue[2], changed_sides, is_excused;
 
@@ -135,8 +142,10 @@ inline synchronise() {
     top = (weight(1) > weight(0) || weight(1) == weight(0) && server[1].client > server[0].client);
     server[top].remaining = larger(server[0].remaining, server[1].remaining);
     known_lease_time = larger(server[0].lease_time, server[1].lease_time);
+    is_reservation_known = server[0].is_reserved || server[1].is_reserved;
     for (k : 0 .. 1) {
         server[k].lease_time = known_lease_time;
+        server[k].is_reserved = is_reservation_known;
         server[k].allocator = server[top].allocator;
         server[k].client = server[top].client;
         server[k].remaining = server[top].remaining;
@@ -153,13 +162,17 @@ inline synchronise() {
 proctype steps(bit i) {
 end:
     do
-    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted ->
+    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted && !own.is_reserved ->
         set_record(1); grant() END
     :: STEP own.runs && !own.client && own.allocator == i && !is_demoted ->
         set_record(2); grant() END
-    :: STEP own.runs && own.client && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
+    :: STEP own.runs && !own.client && own.is_reserved && own.allocator != i &&
+            NEEDS(RESERVED_NEEDS_PARTNER, is_reservation_known || own.partner_stopped) ->
+        is_excused = own.partner_stopped && !is_reservation_known;
+        if :: !is_excused -> set_record(2); grant() :: else fi END
+    :: STEP own.runs && own.client && !(own.is_reserved && own.client == 1) && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
         grant() END
-    :: STEP own.runs && !own.client && own.allocator != i && holder && believes ->
+    :: STEP own.runs && !own.client && own.allocator != i && !own.is_reserved && holder && believes ->
         printf("%d believes a rebinding client\n", i);
         changed_sides = changed_sides || both_run && !is_linked;
         set_record(holder); grant() END
@@ -178,9 +191,12 @@ end:
         own.partner_stopped = 0;
         own.takeover_in = (own.is_unconfirmed && RULE(ABSENT_WAITS_LEASE) -> known_lease_time : LEAD);
         own.ending_in = known_lease_time END
-    :: STEP own.runs && own.lease_time < LEASE ->
+    :: STEP !RESERVES && own.runs && own.lease_time < LEASE ->
         printf("%d gets a longer lease time\n", i);
         own.lease_time = LEASE END
+    :: STEP RESERVES && own.runs && !own.is_reserved ->
+        printf("%d reserves the address\n", i);
+        own.is_reserved = 1 END
     :: STEP both_run ->
         printf("%d stops cleanly\n", i);
         synchronise();

@@ -13,15 +13,17 @@ _DEFINITIONS = (MODEL / "partners.pml").read_text().partition("-DWITHOUT=NAME")[
 RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
 
 
+@pytest.mark.parametrize("reserves", [0, 1], ids=["lease time", "reservation"])
 @pytest.mark.parametrize("timer", [0, 1], ids=["never", "auto"])
-def test_partners_keep_their_promise_about_duplicates(timer: int) -> None:
-    result = check(f"partners TIMER={timer}", "-O0")
+def test_partners_keep_their_promise_about_duplicates(timer: int, reserves: int) -> None:
+    result = check(f"partners TIMER={timer} RESERVES={reserves}", "-O1")
     assert result.returncode == 0, result.stdout + result.stderr
 
 
 @pytest.mark.parametrize("rule", RULES)
 def test_omitting_a_rule_for_partners_gives_a_duplicate(rule: str) -> None:
-    result = check(f"partners TIMER={int(rule != 'REUSE_NEEDS_TIMER')} WITHOUT={rule}", "-O0")
+    timer, reserves = int(rule != "REUSE_NEEDS_TIMER"), int(rule == "RESERVED_NEEDS_PARTNER")
+    result = check(f"partners TIMER={timer} RESERVES={reserves} WITHOUT={rule}", "-O0")
     assert result.returncode == 1, result.stdout + result.stderr
     assert "to client 1" in result.stdout
     assert "to client 2" in result.stdout
