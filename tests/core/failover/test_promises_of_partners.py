@@ -9,7 +9,8 @@ from test_recovery import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, not
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
-from ddhcp.core.policy import Policy, Reservation
+from ddhcp.core.policy import AddressRange, Policy, Reservation
+from ddhcp.dhcp import constants as c
 from support.virtual_lan import mac
 from support.watched_lan import WatchedLan
 
@@ -259,6 +260,25 @@ def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
         lan.start(number)
     assert [standing(lan, number) for number in (0, 1)] == ["current", "current"]
     assert len(lan.arrive(SIZE)) >= SIZE - KEPT
+
+
+def test_one_of_three_that_was_declared_down_allocates_again_while_the_third_is_stopped(lan, a):
+    lan.stop(2)
+    lan.kill(a)
+    lan.declare_down(a, at=1 - a)
+    lan.run_for(LEAD_S + 30)
+    lan.start(a)
+    assert len(lan.arrive(SIZE)) >= SIZE - KEPT
+
+
+def test_a_server_that_missed_an_edit_and_hears_its_partner_refuses_none_of_its_leases(lan, a):
+    lan.edit(Policy(ranges=(AddressRange(POOL.prefix + 1, POOL.prefix + 20),)))
+    lan.stop(a)
+    lan.edit(Policy(), at=1 - a)
+    clients = lan.arrive(30)
+    lan.partition(splits_lan=False)
+    lan.start(a)
+    assert {kind for client in clients for kind in lan.kinds(c.REQUEST, client, o50=lan.held[client])} == {c.ACK}
 
 
 def test_a_server_that_cannot_tell_how_long_it_was_off_waits_for_its_partner(lan, a):

@@ -315,13 +315,14 @@ class Eligibility(Component):
             return False  # the client names this node as its server
         if lease is not None and is_running and occasion is REBINDING and self._was_left_in_vain(lease, now):
             return False  # no configuration allows the address, and each node would leave it to the others
-        is_unknown_here = self._leases.plan.scope_at(address) is None
-        return any(
-            not peer.is_unreachable
-            and not peer.has_left
-            and (peer.served is None or (peer.serves(address) and (plan_differs(peer) or is_unknown_here)))
-            for peer in self._peers.partners.values()
-        )
+        return any(self._may_allow(peer, address, now) for peer in self._peers.partners.values())
+
+    def _may_allow(self, peer: Peer, address: Address, now: float) -> bool:
+        """Return whether a partner runs, and may have another configuration for an address."""
+        if peer.is_unreachable:  # this node may have missed an edit while it was away
+            return not self._standing.state.is_confirmed and peer.has_beacon(self._context.config.heartbeat_s, now)
+        may_differ = plan_differs(peer) or self._leases.plan.scope_at(address) is None
+        return not peer.has_left and (peer.served is None or (peer.serves(address) and may_differ))
 
     def _was_left_in_vain(self, lease: Lease, now: float) -> bool:
         """Return whether a lease is about to expire, although its previous request was left to the partners."""

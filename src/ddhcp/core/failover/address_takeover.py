@@ -49,14 +49,17 @@ class AddressTakeover(Component):
         return math.inf
 
     def _knows_as_much_as_partner(self, replicas: ReplicaSet) -> bool:
-        """Return whether this new member has an active partner's records, and only unreachable members remain.
+        """Return whether this joining member has an active partner's records, and only unreachable members remain.
 
         A server is replaced; the survivor dies before the old one is declared down; the new one would have no address.
+        A member that was down may have lost its addresses to a missing one, unless that has stopped.
         """
-        if replicas.members[SELF].lost_at is not None or replicas.syncing_since is not None:
+        own, missing = replicas.members[SELF], [x for x in replicas.peers if x.address in replicas.uncompared]
+        is_known = own.lost_at is None or (own.is_cleared and all(map(self._partners.is_stopped, missing)))
+        if not is_known or replicas.syncing_since is not None:
             return False
         has_source = any(x.partner_address and replicas.has_active(x.address) for x in replicas.current_peers())
-        return has_source and all(x.is_unreachable for x in replicas.peers if x.address in replicas.uncompared)
+        return has_source and all(x.is_unreachable for x in missing)
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
