@@ -248,6 +248,21 @@ def test_end_wait_lets_a_node_serve_new_clients(outage: Callable[[VirtualLan], N
     assert len(lan.arrive(10, at=0)) == 10
 
 
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, capsys) -> None:
+    lan = pair(servers=3)
+    if is_stopped:
+        lan.stop(2)
+    kill(lan)
+    host = Host(lan, 0)
+    commands.peer_down(host, Namespace(json=False, node=PEER))
+    lan.run_for(5)
+    shown = [capsys.readouterr().out, str(Host(lan, 0).ask("status"))]
+    assert ["needs fe80::3 back or declared down" in each for each in shown] == [is_stopped] * 2
+    lan.run_for(700)
+    assert (len(lan.arrive(RANGE_SIZE)) < RANGE_SIZE - 4 - 20) == is_stopped
+
+
 def test_a_retired_peer_leaves_status_metrics_and_the_list_of_peers() -> None:
     lan = pair()
     with pytest.raises(RequestError, match="is up"):

@@ -315,6 +315,10 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
         print(f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times.")
+    if not options.json and (needed := found.get("needs")):
+        from .formatting import safe
+
+        print(safe(f"That also needs {', '.join(needed)} back or declared down, which may store its leases."))
     return found
 
 

@@ -62,6 +62,11 @@ def wait_s(view: RedundancyView) -> float:
     return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
 
 
+def takeover_needs(view: RedundancyView) -> list[str]:
+    """Return the names of the missing partners that may store leases of one that is down, and so delay its takeover."""
+    return [label(peer) for peer in view.peers if peer.is_partner and peer.state == "unreachable"]
+
+
 def is_off(peer: ReplicaPeerView) -> bool:
     """Return whether a peer was stopped or declared down."""
     return peer.phase in (STOPPED.name, DOWN.name)
@@ -151,10 +156,12 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
             "leases-unreplicated", WARNING, f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}"
         )
     if view.takeover_s > 0:
+        needed = takeover_needs(view)
         yield Problem(
             "takeover-pending", WARNING,
             f"The free addresses of a peer that is down become usable in {_time(view.takeover_s)}, when any lease that "
-            "it did not replicate has expired.",
+            "it did not replicate has expired."
+            + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
         )  # fmt: skip
     if view.recovering_s > 0:
         yield Problem(

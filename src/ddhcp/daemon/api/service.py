@@ -75,7 +75,8 @@ def _silence(found: Unserved, usage: Usage, redundancy: RedundancyView) -> tuple
 
 def _unusable(free: int, redundancy: RedundancyView) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
-    cause = f"this node cannot lease any of the {counted(free, 'free address', 'free addresses')}"
+    addresses = counted(free, "free address", "free addresses")
+    cause = f"this node cannot lease any of the {addresses}"
     silent = [peer for peer in redundancy.peers if peer.state == "unreachable"]
     if silent and not redundancy.unconfirmed_s:
         names = [label(peer) for peer in silent]
@@ -91,8 +92,8 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
             "server that has them"
         )
     return (
-        f"{cause}. They belong to other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl "
-        "peers` and the classes' ranges"
+        f"at their last attempt, this node could not lease any of the {addresses}. If that lasts, these belong to "
+        "other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"
     )
 
 

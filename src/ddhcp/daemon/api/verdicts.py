@@ -14,7 +14,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..cluster.reports import Absentee
 from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
 from .health import MAX_NAMED
-from .redundancy import label, labels, wait_s
+from .redundancy import label, labels, takeover_needs, wait_s
 from .rows import address_text
 
 Absentees = Mapping[NodeIdentity, Absentee]
@@ -24,12 +24,14 @@ def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], argum
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
     peer = _silent_peer(node, arguments, {}, now)
     feed(DeclarePeerDown(peer.address))
+    view = node.inspect.redundancy(now)
     return {
         "name": peer.name or None,
         "address": address_text(peer.address),
         "already_down": peer.state == "down",
         "lead_time_s": node.config.lead_time_s,
-        "wait_s": math.ceil(wait_s(node.inspect.redundancy(now))),
+        "wait_s": math.ceil(wait_s(view)),
+        "needs": takeover_needs(view),
     }
 
 

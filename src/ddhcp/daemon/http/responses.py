@@ -336,7 +336,7 @@ PEER = record(
 PEERS = response(peers=array(PEER), left_out=unsigned())
 PEER_DOWN = response(
     name=_NODE_NAME, address=_NODE_ADDRESS, already_down=boolean(), lead_time_s=unsigned("Configured lead time"),
-    wait_s=_WAIT,
+    wait_s=_WAIT, needs=array(string("A missing partner that must be back or declared down before the takeover")),
 )  # fmt: skip
 WAITS_ENDED = response(ended_s=unsigned("What was left of the longest wait"))
 RETIRED = response(name=_NODE_NAME, address=_NODE_ADDRESS)
