@@ -322,3 +322,12 @@ def test_an_unselected_anycast_gateway_withdraws_its_offer() -> None:
     swarm.run_for(1)
     held = [(lease.address, lease.state) for node in swarm.nodes for lease in node.leases()]
     assert held == [(offers[0], "leased")]
+
+
+def test_an_owner_that_cannot_commit_lets_no_peer_offer_its_address():
+    swarm = claimed(2, replace(CONFIG, replicas=0))
+    held = lease(swarm, 0)
+    swarm.feed(0, e.StoreHealth(False))
+    ((kind, offered, _),) = replies_to(swarm, 1, message(c.DISCOVER, o50=held), 1)
+    assert kind == c.OFFER
+    assert swarm.nodes[1].config.pool.index_of(offered) in swarm.nodes[1].own_blocks(swarm.now)

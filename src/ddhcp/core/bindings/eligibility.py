@@ -157,10 +157,11 @@ class Eligibility(Component):
         """Step 2. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about."""
         if self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
             return Refusal.OTHER_NODE
-        if occasion is OFFER or occasion is LOAN:
-            shortest_s = min(client.lease_s, SHORTEST_GRANT_S)
-            if not self._context.can_commit or not self._lease_times.can_cover(address, shortest_s, now):
-                return Refusal.NOT_AVAILABLE
+        is_offer = occasion is OFFER or occasion is LOAN
+        if not self._context.can_commit and (is_offer or occasion is LOOKUP):
+            return Refusal.NOT_AVAILABLE
+        if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
+            return Refusal.NOT_AVAILABLE
         if own is None or own.state is not LEASED or occasion is RENEWING or not self._standing.is_in_doubt:
             return None
         if self._authority.may_be_stale(own, now):
