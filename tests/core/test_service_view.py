@@ -11,6 +11,7 @@ from ddhcp.core.inspection.service import RECENT_S
 from ddhcp.core.policy import Reservation
 from ddhcp.core.state.outcomes import MAX_CLIENTS
 from ddhcp.dhcp import constants as c
+from support.roaming_helpers import CONFIG, SERVER_ID, claimed, lease, message, replies_to
 from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 FOREIGN = 0xC0A80105
@@ -167,3 +168,15 @@ def test_a_contest_ends_with_the_leases(joined):
     lan, _ = joined
     lan.run_for(LEASE_S)
     assert is_ok(lan)
+
+
+def test_an_owner_that_confirms_offers_and_grants_none_is_reported():
+    swarm = claimed(2, replace(CONFIG, replicas=0))
+    held = lease(swarm, 0)
+    for xid in range(10, 16):
+        swarm.cut = lambda sender, receiver: False
+        ((_, offered, _),) = replies_to(swarm, 1, message(c.DISCOVER, xid=xid, o50=held), 1)
+        swarm.cut = lambda sender, receiver: True
+        assert replies_to(swarm, 1, message(c.REQUEST, xid=xid, o50=offered, o54=SERVER_ID), 5) == []
+        assert offered == held
+        assert xid < 13 or not swarm.nodes[1].service.view(swarm.now).is_ok

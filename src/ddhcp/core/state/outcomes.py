@@ -50,7 +50,9 @@ class Attempts:
         if now >= self.silent_at + SAME_ATTEMPT_S:
             self.silences, self.silent_at = self.silences + 1, now
         if not is_pending or not self.reason:
-            self.reason, self.address = reason, address
+            self.reason = reason
+        if not is_pending or address:
+            self.address = address
 
     def on_refusal(self, reason: str, address: Address, now: float) -> None:
         """Note a NAK. A client starts over at once, so each refused offer counts, however fast they follow."""
