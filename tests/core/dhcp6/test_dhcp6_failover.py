@@ -421,3 +421,16 @@ def test_a_reserved_host_that_keeps_naming_its_old_prefix_never_gets_it_back():
     for _ in range(5):
         lan.run_for(10)
         assert valid(client.send(c.REBIND), PD) == ["2001:db8:7::/48"]
+
+
+def test_a_router_gets_another_prefix_while_its_reserved_one_overlaps_a_former_delegation():
+    lan = Lan6(policy=Policy(subnets6=(with_pool("2001:db8:1::/64", "2001:db8:1000::/52", 56),)))
+    holder, host = lan.client(kinds=[PD]), lan.client(kinds=[PD])
+    reserved = replace(prefix(holder.boot()[0]), length=57)
+    moved = with_pool("2001:db8:1::/64", "2001:db8:2000::/52", 57)
+    lan.edit(subnets6=(moved,), reservations=(Reservation((host.mac,), prefix6=reserved),))
+    assert len(host.boot()) == 1
+    assert_disjoint([holder, host])
+    holder.renew()
+    lan.run_for(10)
+    assert [prefix(text) for text in host.renew()] == [reserved]

@@ -40,20 +40,21 @@ class PoolChoice(Component):
         if holder is not None and holder.state in ASSIGNED:
             if holder.binding6.duid == transaction.duid:
                 return slot if holder.identity == association.identity else None
-            if self._needs_other_pool(transaction, association, holder):
-                return None
+            is_in_use = not self._leases.is_reservation_holder(holder, association.chaddr)
+        else:  # it overlaps a former delegation, unless that is the one which this Reply withdraws
+            is_in_use = self._leases.is_reserved(slot) and not association.withdrawn
+        if is_in_use and self._needs_other_pool(transaction, association, slot):
+            return None
         first = next(each for each in transaction.associations if each.group == association.group)
         return slot if first is association else None
 
-    def _needs_other_pool(self, transaction: Transaction, association: Association, holder: Lease) -> bool:
-        """Return whether another client has the reserved slot, whose own pool has nothing to give meanwhile."""
+    def _needs_other_pool(self, transaction: Transaction, association: Association, slot: Address) -> bool:
+        """Return whether a reserved slot that is in use has a pool of its own, with nothing to give meanwhile."""
         pools = transaction.client.pools[association.group]
-        if not pools or self._slots.pool_at(holder.address) in pools:
-            return False
-        if self._leases.is_reservation_holder(holder, association.chaddr):
+        if not pools or self._slots.pool_at(slot) in pools:
             return False
         if transaction.request.kind == c.SOLICIT:
-            text = lease_text(*self._slots.leased_at(holder.address))
+            text = lease_text(*self._slots.leased_at(slot))
             fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
             self._context.log_client(logging.WARNING, "reservation-unavailable", fields, reason="in-use")
         return True
