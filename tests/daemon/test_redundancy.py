@@ -255,11 +255,13 @@ def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, cap
         lan.stop(2)
     kill(lan)
     host = Host(lan, 0)
+    assert ("`ddhcpctl peer-down` for each" in str(host.ask("status"))) == is_stopped
     commands.peer_down(host, Namespace(json=False, node=PEER))
     lan.run_for(5)
     shown = [capsys.readouterr().out, str(Host(lan, 0).ask("status"))]
     assert ["needs fe80::3 back or declared down" in each for each in shown] == [is_stopped] * 2
     lan.run_for(700)
+    assert ("needs fe80::3 back" in str(Host(lan, 0).ask("status"))) == is_stopped
     assert (len(lan.arrive(RANGE_SIZE)) < RANGE_SIZE - 4 - 20) == is_stopped
 
 

@@ -118,6 +118,8 @@ def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
     if view.standing == DEMOTED.name and peer.is_running:
         return "It has served without this node, which renews its own leases and serves no new client."
+    if peer.phase == DOWN.name and (needed := takeover_needs(view)):
+        return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
     return _MEANINGS[peer.phase]
 
 
@@ -211,6 +213,12 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
     name = quote(label(peer))
     if _has_running_partner(view):
         return f"The other servers go on. Start it again or, if it was replaced, run `ddhcpctl retire {name}`."
+    absent = _absent_partners(view)
+    if len(absent) > 1 and any(x.phase != STOPPED.name for x in absent) and not view.unconfirmed_s:
+        return (
+            "Known leases are still renewed. Start one of the missing servers. If they are off and will stay off, run "
+            "`ddhcpctl peer-down` for each; their free addresses are then taken over after up to a lease time."
+        )
     if peer.phase == STOPPED.name:
         return (
             f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` frees the "
