@@ -174,6 +174,7 @@ REGRESSIONS = {
     "a declined address is offered on the word of a stale replica": ("sites", 5003007, {}),
     "a returning member is pruned before it learns that it was down": ("recovery", 5003023, {}),
     "every server leaves a forbidden address to the others": ("ipv6-edits", 5001014, {}),
+    "a loan is offered while the claim of its block is unknown": ("mesh-ipv6", 7500043, {}),
 }
 
 

@@ -243,7 +243,7 @@ class Server(Component):
         if exchange is None:
             return
         if exchange.is_discover:
-            self._discovers.on_lookup_result(exchange, event.address, now)
+            self._discovers.on_lookup_result(exchange, event.address, now, is_held=event.is_held)
         else:
             self._requests.reserved_located(exchange, event, now)
 

@@ -105,10 +105,11 @@ class Allocator(Component):
         """Return whether the configuration lets the client have ``address``."""
         return self._eligibility.misfit(exchange, address) is None
 
-    def ensure_owner(self, address: Address, now: float) -> None:
-        """Inquire the block of an address that a peer has confirmed if its claim was missed: the owner objects."""
+    def ensure_owner(self, address: Address, now: float) -> bool:
+        """Return whether the owner of a peer's address is known. If not, inquire its block: the owner objects."""
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)
+        return self._authority.node_for(address, now) is not None
 
     def ensure_supply(self, scope: ScopeNumber, now: float) -> None:
         """Probe a scope's free addresses in advance, and claim more blocks if they run short."""

@@ -85,11 +85,11 @@ class DiscoverHandler(Component):
                 return True
         return False
 
-    def on_lookup_result(self, exchange: Exchange, address: Address | None, now: float) -> None:
+    def on_lookup_result(self, exchange: Exchange, address: Address | None, now: float, *, is_held: bool) -> None:
         """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
         if self._context.stopping:
             return
-        if address is not None and self._offers.offer_remote(exchange, address, now):
+        if address is not None and self._offers.offer_remote(exchange, address, now, is_held=is_held):
             return
         if exchange.policy.reserved is not None:
             self._reserved.log_unavailable(exchange, exchange.policy.reserved, "owner-refused")
