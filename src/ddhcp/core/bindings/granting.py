@@ -170,7 +170,10 @@ class Granting(Component):
         else:
             lease.cover(granted_s, slack_s)
             self._publisher.save(address)
-        if is_changed or lease.is_pending or (has_moved and not self._peers.partners):
+        # A partner with another configuration answers for the lease as long as it takes the last grant for its own.
+        partners = self._peers.partners
+        is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
+        if is_changed or lease.is_pending or is_move_urgent:
             self._publisher.send(address, now)
         else:
             self._publisher.send_renewal(lease, now)
