@@ -132,7 +132,7 @@ def pair(isolated, tmp_path_factory):
             f"cd /etc/ddhcp; echo bob {NAMED_TOKEN} >>lan.token; cp -p lan.token read.token;"
             f"echo guest {READ_TOKEN} >read.token; ddhcpctl config show >/run/first.toml;"
             """echo 'http.read-token-file = "/etc/ddhcp/read.token"' >>lan.toml; ddhcpctl drain;"""
-            "while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done; ddhcp init"
+            "while ddhcpctl status || [ -e /run/ddhcp/lan/ddhcp.pid ]; do sleep 0.1; done; ddhcp init"
         )
         token = printed["dashboard"].partition("#token=")[2]
         wait_for_contact((FIRST, SECOND), token)

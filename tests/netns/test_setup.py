@@ -33,7 +33,7 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 FIRST, SECOND = "192.168.1.2", "192.168.1.3"
 UNANSWERED_S = 8.0  # a new node that does not wait for its policy answers after five seconds
 # A stopping daemon closes its control socket before it releases its ports and its store.
-AWAIT_EXIT = "while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done"
+AWAIT_EXIT = "while ddhcpctl status || find /run/ddhcp -name ddhcp.pid | grep -q .; do sleep 0.1; done"
 
 
 class Client(DhcpClient):

@@ -5,6 +5,6 @@ for host in 2 3; do
 done
 curl --fail --noproxy '*' --cacert /etc/ddhcp/lan.crt https://192.168.1.2:8067/healthz
 ddhcpctl drain
-while ddhcpctl status || [ -e /run/ddhcp/ddhcp.pid ]; do sleep 0.1; done
+while ddhcpctl status || [ -e /run/ddhcp/lan/ddhcp.pid ]; do sleep 0.1; done
 flock /var/lib/ddhcp/lan/leases.sqlite.lock true
 ddhcp -d -F /etc/ddhcp/lan.toml
