@@ -49,6 +49,17 @@ def test_a_server_with_another_range_leaves_a_client_to_the_partner_on_whose_beh
     assert lan.kinds(c.REQUEST, 1, o50=address) == {c.ACK}
 
 
+def test_a_server_with_another_range_learns_at_once_that_its_client_has_moved_to_the_partner():
+    lan = WatchedLan(pool=POOL, lease_time_s=300)
+    (client,) = lan.arrive(1, at=1)
+    address = lan.held[client]
+    lan.edit(without(address), at=1)
+    lan.run_for(100)
+    assert lan.renew_by_unicast([client], at=0) == {300}
+    lan.run_for(3)
+    assert lan.kinds(c.REQUEST, client, o50=address) == {c.ACK}
+
+
 def test_the_share_of_one_of_four_partners_is_usable_a_lead_time_after_it_is_declared_down():
     lan = WatchedLan(4, pool=replace(POOL, block_size=2), spare_leases=1)
     lan.kill(3)
