@@ -193,9 +193,9 @@ class Granting(Component):
         lease = self._leases.at(address)
         return lease is not None and lease.is_pending and self._ack_gate.can_wait(address)
 
-    def wait(self, address: Address, granted_s: int, reply: Reply, now: float) -> None:
+    def wait(self, address: Address, granted_s: int, at: NodeIdentity, reply: Reply, now: float) -> None:
         """Call ``reply`` with the lease time once a replica has stored the lease, or has failed to."""
-        self._ack_gate.wait(address, granted_s, reply, now)
+        self._ack_gate.wait(address, granted_s, at, reply, now)
 
     def longest_s(self, address: Address, key: bytes, chaddr: bytes, now: float) -> float:
         """Return the limit in seconds on a new client's first lease while few addresses are free, else infinity.

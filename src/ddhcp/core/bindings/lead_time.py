@@ -48,17 +48,12 @@ class AckGate(Component):
     def _reachable(self, address: Address) -> int:
         return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 
-    def wait(self, address: Address, lease_s: int, reply: Reply, now: float) -> None:
-        """Reply once the pending binding of ``address`` is replicated, or after ``WAIT_S``."""
-        lease, generation, waiting = (
-            self._leases.at(address),
-            self._leases.generation(address),
-            self._waiting.get(address),
-        )
+    def wait(self, address: Address, lease_s: int, at: NodeIdentity, reply: Reply, now: float) -> None:
+        """Reply to a request through node ``at`` once the pending binding is replicated, or after ``WAIT_S``."""
+        generation, waiting = self._leases.generation(address), self._waiting.get(address)
         if waiting is None or waiting.generation != generation:
             waiting = self._waiting[address] = _Waiting(generation, now + WAIT_S if waiting is None else waiting.until)
-        assert lease is not None
-        waiting.lease_s, waiting.replies[lease.place] = lease_s, reply
+        waiting.lease_s, waiting.replies[at] = lease_s, reply
 
     def on_stored(self, event: RecordsStored, now: float) -> None:
         """Handle a replica set member's acknowledgement of lease records."""

@@ -119,7 +119,8 @@ class RemoteRenewals(Component):
         if granted_s > 0:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address)
             if self._granting.must_wait(address):
-                self._granting.wait(address, granted_s, partial(self._acknowledge, message, address, peer), now)
+                reply = partial(self._acknowledge, message, address, peer)
+                self._granting.wait(address, granted_s, peer.address, reply, now)
             else:
                 self._acknowledge(message, address, peer, granted_s, now)
         else:

@@ -89,7 +89,7 @@ class LeaseCommitter(Component):
             return False
         self._conflicts.forget(address)
         if self._granting.must_wait(address):
-            self._granting.wait(address, granted_s, self._later_ack(exchange, address, is_rapid), now)
+            self._granting.wait(address, granted_s, SELF, self._later_ack(exchange, address, is_rapid), now)
         else:
             self.send_ack(exchange, address, granted_s, now, is_rapid=is_rapid)
         return True
