@@ -220,7 +220,7 @@ class Components(State):
 
         # clients: classification and subnet selection, replies
         exchanges = Exchanges(self, orphans)
-        replies, replies4 = ReplySender(self), Replies4(self, policies)
+        replies, replies4 = ReplySender(self, forwarding), Replies4(self, policies)
 
         # clients: admission
         rate_limits = RateLimits(self)
@@ -257,8 +257,8 @@ class Components(State):
         queries = LeaseQueryHandler(self, authority, policies, replies4)
         self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
-            self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies,
-            replies4,
+            self, policies, admission, eligibility, forwarding, exchanges, discovers, requests, release_decline,
+            queries, replies, replies4,
         )  # fmt: skip
 
         self.dhcp6: Server6 | None = None

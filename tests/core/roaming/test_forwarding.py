@@ -69,6 +69,20 @@ def test_an_unanswered_renewal_is_retried_a_bounded_number_of_times() -> None:
     assert statistics["swarm.forwards"] == 0
 
 
+@pytest.mark.parametrize("kind", [c.DISCOVER, c.REQUEST])
+def test_a_client_that_starts_over_with_the_same_xid_gets_no_late_refusal(kind) -> None:
+    swarm = claimed(2, replace(CONFIG, replicas=0))
+    taken, own = lease(swarm, 0, client=1), lease(swarm, 0, client=2)
+    swarm.cut = lambda sender, receiver: True
+    swarm.client_sends(1, message(c.REQUEST, client=2, xid=9, o50=taken))
+    swarm.run_for(1.5)
+    swarm.cut = lambda sender, receiver: False
+    swarm.answers.clear()
+    swarm.client_sends(1, message(kind, client=2, xid=9, o50=own))
+    swarm.run_for(5)
+    assert [x.message.yiaddr for x in swarm.answers] == [own]
+
+
 def renewals_sent(effects: list[f.Effect]) -> list[bytes]:
     return [m.address_field for m in sent(effects) if isinstance(m, LeaseMessage) and m.command == RENEWLEASE]
 

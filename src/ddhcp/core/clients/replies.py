@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 
 from ...primitives.identifiers import Address
+from ..roaming.request_forwarding import Forwarding
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from .exchange import Exchange
@@ -13,8 +14,9 @@ from .exchange import Exchange
 class ReplySender(Component):
     """The last stage of the pipeline: an offer, an acknowledgement or a refusal."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, forwarding: Forwarding) -> None:
         super().__init__(state)
+        self._forwarding = forwarding
         self.configure()
 
     def configure(self) -> None:
@@ -34,6 +36,7 @@ class ReplySender(Component):
 
     def nak(self, exchange: Exchange, reason: str, address: Address, now: float, text: bytes = b"") -> None:
         """Refuse an address, within a rate limit. ``reason`` is logged. ``text``: a message for the client."""
+        self._forwarding.cancel(exchange)
         if not self._nak_rate.allows(exchange.device, now):
             exchange.on_ignored("nak-rate", address, now)
             return

@@ -25,6 +25,7 @@ from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
 from ..pool import dotted
 from ..roaming.outcomes import ClientLocated
+from ..roaming.request_forwarding import Forwarding
 from ..state.component import Component, State
 from ..state.lease import HELD
 from ..state.limits import RateLimiter
@@ -54,6 +55,7 @@ class Server(Component):
         policies: PolicyResolver,
         admission: Admission,
         eligibility: Eligibility,
+        forwarding: Forwarding,
         exchanges: Exchanges,
         discovers: DiscoverHandler,
         requests: RequestHandler,
@@ -66,6 +68,7 @@ class Server(Component):
         self._policies = policies
         self._admission = admission
         self._eligibility = eligibility
+        self._forwarding = forwarding
         self._exchanges = exchanges
         self._discovers = discovers
         self._requests = requests
@@ -152,6 +155,7 @@ class Server(Component):
         if kind == c.DISCOVER:
             context.tally.discovers += 1
             exchange.is_discover = True
+            self._forwarding.cancel(exchange)
             if self._admission.admit_discover(exchange, now):
                 self._discovers.handle(exchange, now)
         elif kind == c.REQUEST:

@@ -77,12 +77,19 @@ class Forwarding(Component):
         """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
         forward = self.pending.get(key)
-        if forward is not None:
+        if forward is not None and forward.address == address:
             forward.request, forward.owner = request, owner
         elif self.pending.is_full:
             self._context.count_for(address, "drop.too-many-forwards")
         else:
             self.pending.put(key, Forward(request, address, lease_s, owner), now)
+
+    def cancel(self, request: ClientRequest) -> None:
+        """Stop asking for a client that was refused or has started over.
+
+        The client may keep its xid, and would take a late refusal for the answer to its next REQUEST.
+        """
+        self.pending.take((request.xid, request.chaddr))
 
     def forward_to_replicas(self, request: ClientRequest, address: Address, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
