@@ -167,9 +167,9 @@ class Eligibility(Component):
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
         # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this
-        # node returns alone, and the first client reboots with the address. An offer is probed at its REQUEST.
+        # node returns alone, and the first client reboots with the address.
         is_probed = occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
-        return self._probe_refusal(client, address, occasion, now) if is_probed else None
+        return self._probe_refusal(client, address, now) if is_probed else None
 
     def _check_binding(
         self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion, now: float
@@ -195,7 +195,7 @@ class Eligibility(Component):
         if not is_own:
             return Refusal.IN_USE
         # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
-        return self._probe_refusal(client, address, occasion, now) if holder.state in HELD else None
+        return self._probe_refusal(client, address, now) if holder.state in HELD else None
 
     def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion) -> bool:
         if is_used_by(holder, client.chaddr):
@@ -274,10 +274,10 @@ class Eligibility(Component):
         is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
         return mode is Probe.ALWAYS and is_near and not is_renewal(occasion)
 
-    def _probe_refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
+    def _probe_refusal(self, client: Applicant, address: Address, now: float) -> Refusal | None:
         """Return why a probe does not show that a client's own address is unused by other devices, or None."""
         responder = self._probes.responder(address, now)
-        if responder is None and occasion is not OFFER and self._probes.can_probe_scope(client.scope):
+        if responder is None and self._probes.can_probe_scope(client.scope):
             return Refusal.UNPROBED
         return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
 

@@ -8,7 +8,7 @@ from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...authority.authority import Authority
 from ...authority.states import RIVAL_CLAIM
 from ...bindings.client_request import Applicant
-from ...bindings.eligibility import OFFER, Eligibility
+from ...bindings.eligibility import OFFER, Eligibility, Refusal
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.claim_arbitration import is_late
@@ -50,8 +50,12 @@ class Allocator(Component):
         """
         lease = self.lease_of(exchange, now)
         if lease is not None:
-            if self.is_grantable(exchange, lease.address, now):
+            refusal = self._refusal(exchange, lease.address, now)
+            if refusal is None:
                 return lease.address
+            if refusal is Refusal.UNPROBED:
+                self._conflicts.probe(exchange, lease.address, now, then(exchange))
+                return PROBE_PENDING
             if lease.state in ASSIGNED:
                 return None  # no second address while the block of the first is fenced
         wanted = exchange.requested
@@ -90,9 +94,12 @@ class Allocator(Component):
 
     def is_grantable(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether this node may offer ``address`` to the client now."""
+        return self._refusal(exchange, address, now) is None
+
+    def _refusal(self, exchange: Exchange, address: Address, now: float) -> Refusal | None:
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
-        return self._eligibility.refusal(exchange, address, OFFER, now) is None
+        return self._eligibility.refusal(exchange, address, OFFER, now)
 
     def is_reserved_grantable(self, exchange: Exchange, reserved: Address, now: float) -> bool:
         """Return whether a client's next DISCOVER would get its reserved address, which may be in another scope."""
@@ -105,10 +112,13 @@ class Allocator(Component):
         """Return whether the configuration lets the client have ``address``."""
         return self._eligibility.misfit(exchange, address) is None
 
-    def ensure_owner(self, address: Address, now: float) -> bool:
-        """Return whether the owner of a peer's address is known. If not, inquire its block: the owner objects."""
+    def ensure_owner(self, address: Address, now: float) -> None:
+        """Inquire the block of an address that a peer has confirmed if its claim was missed: the owner objects."""
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)
+
+    def knows_owner(self, address: Address, now: float) -> bool:
+        """Return whether this node knows where to forward a REQUEST for ``address``."""
         return self._authority.node_for(address, now) is not None
 
     def ensure_supply(self, scope: ScopeNumber, now: float) -> None:

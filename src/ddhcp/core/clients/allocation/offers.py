@@ -51,18 +51,19 @@ class Offers(Component):
             self._offer(exchange, address, now)
         return is_grantable
 
-    def offer_remote(self, exchange: Exchange, address: Address, now: float, *, is_held: bool) -> bool:
-        """Offer an address that a peer has confirmed or lent. Returns False if it is not valid for the client."""
+    def accepts_remote(self, exchange: Exchange, address: Address) -> bool:
+        """Return whether an address that a peer has confirmed or lent is valid for the client."""
         lease = self._leases.at(address)
         # A replica that cannot commit has missed the DECLINE.
         is_declined = lease is not None and lease.state is DECLINED and not is_used_by(lease, exchange.chaddr)
-        if is_declined or not self._allocator.is_valid_for(address, exchange):
-            return False
-        if not self._allocator.ensure_owner(address, now) and not is_held:
-            return True  # the REQUEST could not be forwarded, so the client waits for the next loan
-        self._wait_queue.served_elsewhere(exchange, now)
-        self._committer.send_unheld_offer(exchange, address, exchange.lease_time_s(), now)
-        return True
+        return not is_declined and self._allocator.is_valid_for(address, exchange)
+
+    def offer_remote(self, exchange: Exchange, address: Address, now: float, *, is_held: bool) -> None:
+        """Offer a peer's address. The client waits for the next loan if its REQUEST could not be forwarded."""
+        self._allocator.ensure_owner(address, now)
+        if is_held or self._allocator.knows_owner(address, now):
+            self._wait_queue.served_elsewhere(exchange, now)
+            self._committer.send_unheld_offer(exchange, address, exchange.lease_time_s(), now)
 
     def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:
         """Send an OFFER without an address to a client that prefers IPv6-only operation (RFC 8925 3.3)."""

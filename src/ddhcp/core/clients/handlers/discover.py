@@ -89,7 +89,8 @@ class DiscoverHandler(Component):
         """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
         if self._context.stopping:
             return
-        if address is not None and self._offers.offer_remote(exchange, address, now, is_held=is_held):
+        if address is not None and self._offers.accepts_remote(exchange, address):
+            self._offers.offer_remote(exchange, address, now, is_held=is_held)
             return
         if exchange.policy.reserved is not None:
             self._reserved.log_unavailable(exchange, exchange.policy.reserved, "owner-refused")
