@@ -175,6 +175,9 @@ REGRESSIONS = {
     "a returning member is pruned before it learns that it was down": ("recovery", 5003023, {}),
     "every server leaves a forbidden address to the others": ("ipv6-edits", 5001014, {}),
     "a loan is offered while the claim of its block is unknown": ("mesh-ipv6", 7500043, {}),
+    "a client that has started over gets a late refusal": ("readme", 7600053, {}),
+    "a server in doubt offers an address that it then finds in use": ("stale", 7600008, {}),
+    "a peer-down prolongs the wait after a lost disk": ("outages", 7600002, {}),
 }
 
 

@@ -188,7 +188,7 @@ class Components(State):
         takeover = AddressTakeover(self, standing, partners, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
         self.supervisor = Supervisor(
-            self, own_blocks, channels, authority, agreement, selector, claim_takeover, takeover, balancer
+            self, own_blocks, channels, data_loss, authority, agreement, selector, claim_takeover, takeover, balancer
         )
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor

@@ -451,6 +451,20 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
     assert fills_the_range(lan, 6)
 
 
+@pytest.mark.parametrize("a", [0, 1])
+def test_a_peer_down_does_not_prolong_the_wait_after_a_lost_disk(a):
+    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
+    lan.arrive(20)
+    lan.run_for(0.6 * LONG_S)
+    lan.restart(a, Disk())
+    lan.run_for(0.7 * LONG_S)
+    lan.kill(a)
+    lan.declare_down(a, at=1 - a)
+    lan.start(a)
+    lan.run_for(0.4 * LONG_S)
+    assert fills_the_range(lan, 0)
+
+
 @every_setup
 def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a):
     lan.arrive(6)
@@ -508,6 +522,18 @@ def test_a_server_that_returns_alone_probes_a_lease_before_it_confirms_a_reboot(
     assert (reply is not None and reply.message_type == c.ACK) == (user == "itself")
     address = lan.held[client]
     assert bool(lan.boot(client) and lan.held[client] == address) == (user == "itself")
+
+
+@pytest.mark.parametrize("user", ["another", "itself"])
+def test_a_server_that_returns_alone_probes_a_lease_before_it_offers_it(user):
+    lan = WatchedLan(pool=POOL, lease_time_s=86400)
+    (client,) = lan.arrive(1)
+    lan.run_for(20)
+    lan.stopped |= {0, 1}
+    lan.run_for(10 * LEAD_S)
+    lan.users = {lan.held[client]: client if user == "itself" else 999}
+    lan.start(1)
+    assert lan.join(client) == (lan.held[client] if user == "itself" else 0)
 
 
 def test_a_server_that_returns_alone_confirms_an_expired_lease_only_after_its_wait():

@@ -13,6 +13,7 @@ from ..authority.states import HELD
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
 from ..ownership.own_blocks import OwnBlocks
+from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
@@ -34,14 +35,15 @@ class Supervisor(Component):
     """Runs the failover rules. Each depends on the present state alone, so a review can be repeated at any time."""
 
     def __init__(
-        self, state: State, own_blocks: OwnBlocks, channels: Channels, authority: Authority,
-        agreement: ExpiryAgreement,
-        selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover, balancer: AddressBalancer,
+        self, state: State, own_blocks: OwnBlocks, channels: Channels, data_loss: DataLoss, authority: Authority,
+        agreement: ExpiryAgreement, selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover,
+        balancer: AddressBalancer,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._own_blocks = own_blocks
         self._authority = authority
         self._channels = channels
+        self._data_loss = data_loss
         self._agreement = agreement
         self._selector = selector
         self._claim_takeover = claim_takeover
@@ -161,6 +163,7 @@ class Supervisor(Component):
             self._claim_takeover.drop(replicas)
             return math.inf
         self._selector.reconcile(replicas, now)
+        due.append(self._data_loss.review(replicas, now))
         due += (abandoned_at, self._takeover.activate(replicas, now), self._claim_takeover.review(replicas, now))
         due.append(self._takeover.cover_losses(replicas, now))
         if replicas.is_announced(self._table.get(replicas.index)) or not replicas.epoch:

@@ -7,12 +7,14 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
+from ...primitives.identifiers import BlockIndex
 from ..authority.standing import Standing
 from ..effects import SaveNode
 from ..records import StoredNode, StoredReplicaSet
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF
+from ..state.replica_sets import ReplicaSet
 
 ADVANCE_EVERY_S: Final = 1.0  # at most, since each step costs a row in a commit
 RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have been on the lost disk
@@ -72,6 +74,24 @@ class DataLoss(Component):
         A store without a commit sequence has never been used with a peer, so it may replace one that was lost.
         """
         return max(self._detected_at, self._lost_before if self._started_with else self._context.started_at)
+
+    def lost_leases_end_at(self, index: BlockIndex) -> float:
+        """Return when the last lease of a block ends that this node can have granted and forgotten."""
+        return self.lost_by() + with_margin_s(self._times.longest_s(index))
+
+    def review(self, replicas: ReplicaSet, now: float) -> float:
+        """Tell the members when this node knows all its running grants again. Returns when to recheck.
+
+        Their wait would last longer if they have declared this node down since it lost its records.
+        """
+        own = replicas.members[SELF]
+        if own.lost_at is None or own.is_cleared:
+            return math.inf
+        if (ends_at := self.lost_leases_end_at(replicas.index)) > now:
+            return ends_at
+        self._replica_sets.clear(replicas, SELF)
+        self._replica_sets.to_send[replicas.index] = None
+        return math.inf
 
     def recover(self, now: float) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""

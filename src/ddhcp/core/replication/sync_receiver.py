@@ -14,7 +14,6 @@ from ..ownership.peer_claims import PeerClaims
 from ..records import StoredMember, StoredReplicaSet
 from ..state.blocks import TRANSIT_S, BlockState
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.lease import LEASED, SELF
 from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
 from .data_loss import DataLoss
@@ -132,9 +131,8 @@ class SyncReceiver(Component):
         if members and self._channels.has_room():
             before, known = replicas.members[SELF], {peer.address for peer in replicas.peers}
             is_announced = replicas.is_announced(self._table.get(replicas.index))
-            knows_own_grants = self._times.knows_own_grants(replicas, now)
             sets.merge(replicas, members)
-            if knows_own_grants:  # being declared down takes nothing from this node's store
+            if before.lost_at is None or before.is_cleared:  # being declared down takes nothing from this node's store
                 sets.clear(replicas, SELF)
             if not replicas.has_live(SELF):
                 sets.join(replicas, SELF)
@@ -168,8 +166,7 @@ class SyncReceiver(Component):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
-        lost_at = self._data_loss.lost_by()
-        is_intact = lost_at + with_margin_s(self._times.longest_s(index)) < now
+        lost_at, is_intact = self._data_loss.lost_by(), self._data_loss.lost_leases_end_at(index) < now
         if is_relearning:
             sets.join(replicas, SELF, now)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off

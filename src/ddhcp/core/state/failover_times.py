@@ -8,7 +8,7 @@ from typing import Final
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity
 from .blocks import DRIFT
 from .context import Context
-from .lease import SELF, Lease
+from .lease import Lease
 from .leases import LeaseTable
 from .replica_sets import ReplicaSet
 
@@ -69,13 +69,6 @@ class FailoverTimes:
         lost_at = replicas.members[node].lost_at
         is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
         return is_recent and now < self.recovered_at(replicas, node)
-
-    def knows_own_grants(self, replicas: ReplicaSet, now: float) -> bool:
-        """Return whether every lease that this node has granted in a block, and that may still run, is in its store."""
-        own = replicas.members[SELF]
-        return (
-            own.lost_at is None or own.is_cleared or now > own.lost_at + with_margin_s(self.longest_s(replicas.index))
-        )
 
     def lead_s(self, index: BlockIndex) -> float:
         """Return how long a lease can last that no other replica set member has stored."""
