@@ -178,6 +178,7 @@ REGRESSIONS = {
     "a client that has started over gets a late refusal": ("readme", 7600053, {}),
     "a server in doubt offers an address that it then finds in use": ("stale", 7600008, {}),
     "a peer-down prolongs the wait after a lost disk": ("outages", 7600002, {}),
+    "a restart hides that a client has returned since its release": ("cascade", 7800039, {}),
 }
 
 

@@ -89,6 +89,17 @@ def test_a_crashed_server_shows_by_its_stored_row_whether_the_client_returned_af
     assert lan.storing(lan.held[client]) == ([0, 1] if returns else [])
 
 
+@pytest.mark.parametrize("returns", [False, True])
+def test_a_crash_does_not_hide_that_a_client_returned_within_the_renewal_slack(returns):
+    lan, client = released_beyond_a_cut()
+    lan.run_for(300)
+    if returns:
+        assert lan.boot(client, at=1)
+    lan.start(1)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == ([0, 1] if returns else [])
+
+
 def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
     lan = VirtualLan(3)
     (client,) = lan.arrive(1, at=0)

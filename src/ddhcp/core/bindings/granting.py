@@ -57,6 +57,9 @@ class Granting(Component):
             return
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
+        elif not self._replica_sets.at(address).is_connected():
+            # The client may have released the lease at a missing member. Only a stored grant outranks that release.
+            lease.held_until = 0.0
         if name and name != lease.hostname:
             lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
 
