@@ -452,6 +452,19 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
 
 
 @pytest.mark.parametrize("a", [0, 1])
+def test_a_restart_does_not_revive_a_retired_servers_claims_of_blocks_that_were_released(a):
+    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
+    for client in lan.arrive(40):
+        lan.give_back(client, at=a)
+    lan.kill(a)
+    lan.feed(1 - a, e.RetirePeer(lan.addresses[a]))
+    lan.run_for(10 * LEAD_S)
+    assert lan.logged("blocks-given-up") == {1 - a}
+    lan.start(1 - a)
+    assert fills_the_range(lan, 0)
+
+
+@pytest.mark.parametrize("a", [0, 1])
 def test_a_peer_down_does_not_prolong_the_wait_after_a_lost_disk(a):
     lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
     lan.arrive(20)

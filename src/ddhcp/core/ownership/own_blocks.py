@@ -224,7 +224,7 @@ class OwnBlocks(Component):
                 and self._leases.free_without_block(block.index) >= keep
             ):
                 released.append(block.index)
-                self._drop(block)
+                self._drop(block, now)
         self._announce_released(released, now)
 
     def _may_release(self, index: BlockIndex) -> bool:
@@ -252,11 +252,12 @@ class OwnBlocks(Component):
             self._announcer.announce_release(indices, now)
             self._context.log(logging.INFO, "blocks-given-up", blocks=indices)
 
-    def _drop(self, block: Block) -> None:
+    def _drop(self, block: Block, now: float) -> None:
         """Mark an own address block as free and delete its records."""
         self._table.apply(block.index, BlockEvent.WE_RELEASE)
         self._disown(block)
         self._replica_sets.drop(block.index)
+        self._persisted_claims.forget(block.index, now, is_free=True)  # or a restart would revive a former owner's
 
     def abandon(self, now: float) -> None:
         """Cancel pending claims and release empty address blocks at shutdown."""
@@ -266,5 +267,5 @@ class OwnBlocks(Component):
         unshared = [block for block in self._table.ours.values() if not self._has_partner(block.index)]
         unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:
-            self._drop(block)
+            self._drop(block, now)
         self._announce_released([block.index for block in unused], now)
