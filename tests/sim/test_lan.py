@@ -80,6 +80,21 @@ def test_a_shortened_or_refused_renewal_is_reported(option: int, value: bytes, e
     assert run(simulation).invariants() == [expected]
 
 
+@pytest.mark.parametrize(("how", "is_declared"), [("crash", False), ("stop", False), ("stop", True)])
+def test_a_client_of_a_dead_partner_is_to_be_believed_unless_the_survivor_has_handed_over(how, is_declared) -> None:
+    """Client 5 gets its lease while the survivor is off, and hears no answer until that lease has expired."""
+    faults = [Fault(how, 500.0, 3100.0, (1,)), arrive(2000.0, 5), DEATH]
+    simulation = pair(*faults, *[Fault(PEER_DOWN, 3400.0, 3400.0, (0,))] * is_declared, lead_time_s=3600)
+    deliver = simulation.answer
+
+    def answer(host, message: Message, granter: int) -> None:
+        if not DEATH.at < simulation.now < 5700.0 or message.chaddr[5] != 5:
+            deliver(host, message, granter)
+
+    simulation.answer = answer
+    assert ("I12" in run(simulation).invariants()) == (how == "crash" or is_declared)
+
+
 def test_missing_replicas_are_reported() -> None:
     assert "I15" in run(pair(without=frozenset({"replication"}))).invariants()
 

@@ -17,6 +17,7 @@ class Availability:
     ``working_since`` holds the servers that run and can commit, ``connected_since`` the pairs of those that can
     exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise. ``absent_since``
     holds the servers that do not work or reach nobody, ``stopped`` those that stopped cleanly beside all others.
+    ``unsynchronised`` holds those that have stopped cleanly since all servers last had time to synchronise.
     """
 
     def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
@@ -28,6 +29,7 @@ class Availability:
         self.connected_since: dict[tuple[int, int], float] = {}
         self.absent_since: dict[int, float] = {}
         self.stopped: set[int] = set()
+        self.unsynchronised: set[int] = set()
         self.changed_at = 0.0
         self._failed_until = -math.inf
         self.has_failing_disk = False
@@ -44,6 +46,9 @@ class Availability:
         self._failed_until = self.failed_until
         if self.is_settled and self.is_all_current:
             self.stopped = {host.number for host in self.hosts if host.is_stopping}
+        if self.is_settled:
+            self.unsynchronised.clear()
+        self.unsynchronised.update(host.number for host in self.hosts if host.is_stopping)
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]

@@ -69,8 +69,11 @@ class ContinuityChecker:
             return False
         lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
         working = list(availability.working_since)
+        # Promise 2 rules belief out after a clean stop: the granter may run beyond a partition, and reuse the address.
+        is_back = set(working) <= availability.unsynchronised
         return (
             bool(working)
+            and (not is_back or grant.granter in availability.declared_down_at)
             and availability.is_all_current
             and set(working) <= set(servers)
             and availability.is_connected
