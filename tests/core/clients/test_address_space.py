@@ -17,8 +17,9 @@ from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import Key, KeyRing
-from support.segment import Segment, address, discover, mac, option, request
+from support.segment import Segment, address, discover, mac, option, request, say
 from support.virtual_swarm import VirtualSwarm
+from support.watched_lan import WatchedLan
 
 HOME = Pool(address("10.0.0.0"), 20, 32)
 WEEK_S = 7 * 86400
@@ -278,3 +279,32 @@ def test_a_reload_renumbers_scopes_during_a_probe() -> None:
     segment.feed(e.Reconfigure(replace(segment.config, policy=Policy(subnets=(LAB,)))))
     segment.feed(e.AddressProbed("", probe.address, True, mac(2)))
     assert segment.replies[-1].address == probe.address
+
+
+def test_a_reload_renumbers_scopes_while_an_ack_waits_for_the_partner() -> None:
+    swarm, giaddr = servers(2, config(*TINY, LAB)), LAB.network.prefix + 1
+    lease(swarm, 0, 1, LAB)
+    swarm.run_for(5)
+    offer = answer(swarm, 0, discover(2, giaddr=giaddr))
+    swarm.answers.clear()
+    selecting = request(2, giaddr=giaddr, o50=offer.yiaddr, o54=offer.server_identifier)
+    swarm.feed(0, e.DhcpReceived("client0", selecting.encode(), giaddr, swarm.client_link(0).address))
+    assert not swarm.answers
+    swarm.feed(0, e.Reconfigure(config(LAB)))
+    swarm.run_for(1)
+    assert [(x.message.message_type, x.message.yiaddr) for x in swarm.answers] == [(c.ACK, offer.yiaddr)]
+
+
+@pytest.mark.parametrize("asked", [0, 1])
+def test_a_reload_renumbers_scopes_while_the_last_address_is_probed_for_a_partner(asked) -> None:
+    swarm, subnet = WatchedLan(policy=Policy(subnets=(*TINY,))), TINY[-1]
+    giaddr = subnet.network.prefix + 1
+    *_, last = [lease(swarm, 0, client, subnet) for client in range(13)]
+    answer(swarm, 0, say(c.RELEASE, 12, ciaddr=last.yiaddr, o54=last.server_identifier), tries=1)
+    swarm.release(last.yiaddr)
+    swarm.run_for(60)
+    swarm.client_sends(asked, discover(99, giaddr=giaddr))
+    swarm.run_for(0.19)  # the last retransmission has arrived
+    swarm.edit(Policy(subnets=(subnet,)), at=1 - asked)
+    swarm.edit(Policy(subnets=(subnet,)), at=asked)
+    assert lease(swarm, asked, 99, subnet).yiaddr == last.yiaddr

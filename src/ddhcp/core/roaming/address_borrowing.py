@@ -112,8 +112,10 @@ class AddressBorrowing(Component):
             return self._leases.plan.is_in_ranges(address)
         return reservation.lists(loan.request.key, loan.request.chaddr)
 
-    def lend(self, client: Applicant, now: float, answer: Callable[[Address | None], None]) -> None:
-        """Set aside a free address for a peer's client, and pass it or None to ``answer``, if need be after a probe.
+    def lend(
+        self, client: Applicant, now: float, answer: Callable[[Address | None], None], retry: Callable[[float], None]
+    ) -> None:
+        """Set aside a free address for a peer's client, and pass it or None to ``answer``; ``retry`` follows a probe.
 
         A repeated request gets the same address.
         """
@@ -131,7 +133,7 @@ class AddressBorrowing(Component):
             self._context.count_for(address, "addresses_lent")
             answer(address)
         elif refusal is Refusal.UNPROBED:
-            self._probes.probe(address, client.scope, now, lambda at: self.lend(client, at, answer), _LOAN + client.key)
+            self._probes.probe(address, client.scope, now, retry, _LOAN + client.key)
         elif refusal is Refusal.IN_USE and (responder := self._probes.responder(address, now)):
             self._termination.quarantine_conflict(address, responder, now)  # the next request gets another one
         elif refusal is not Refusal.PROBING:

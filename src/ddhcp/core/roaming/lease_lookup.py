@@ -291,7 +291,9 @@ class Lookup(Component):
                 continue
             if message.wants_any:
                 applicant = Applicant(client.identity, client.chaddr, scope, None, SHORTEST_GRANT_S, peer)
-                self._borrowing.lend(applicant, now, partial(self._send_found, peer, client, left_s=OFFER_LIFETIME_S))
+                answer = partial(self._send_found, peer, client, left_s=OFFER_LIFETIME_S)
+                retry = partial(self.on_locate, Locate((client,), True, message.near), peer, is_multicast=False)
+                self._borrowing.lend(applicant, now, answer, retry)
             elif not self._redirect(client, scope, peer):
                 self._send_found(peer, client, None, 0.0)
 

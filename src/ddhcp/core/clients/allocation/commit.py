@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
-from ...bindings.lead_time import Reply
 from ...bindings.lease_time import LeaseTimes
 from ...state.blocks import BlockState
 from ...state.component import Component, State
@@ -89,13 +89,14 @@ class LeaseCommitter(Component):
             return False
         self._conflicts.forget(address)
         if self._granting.must_wait(address):
-            self._granting.wait(address, granted_s, SELF, self._later_ack(exchange, address, is_rapid), now)
+            self._granting.wait(address, granted_s, SELF, partial(self._ack_later, exchange, address, is_rapid), now)
         else:
             self.send_ack(exchange, address, granted_s, now, is_rapid=is_rapid)
         return True
 
-    def _later_ack(self, exchange: Exchange, address: Address, is_rapid: bool) -> Reply:
-        return lambda lease_s, now: self.send_ack(exchange, address, lease_s, now, is_rapid=is_rapid)
+    def _ack_later(self, exchange: Exchange, address: Address, is_rapid: bool, lease_s: int, now: float) -> None:
+        if (current := exchange.refreshed()) is not None:
+            self.send_ack(current, address, lease_s, now, is_rapid=is_rapid)
 
     def send_ack(
         self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
