@@ -288,6 +288,17 @@ def test_a_dead_partner_is_absent_and_a_retired_one_is_not_listed(lan):
     assert [row["servers"] for row in found["subnets"] + found["subnets6"]] == [["attic"], ["attic"]]
 
 
+def test_a_server_that_returns_alone_does_not_blame_its_partners_interfaces(lan):
+    lan.arrive(1)
+    lan.stop(0)
+    lan.kill(1)
+    lan.restart(0)
+    lan.servers[0].api = Api(lan.nodes[0], lan.servers[0], lan.servers[0].log.recent, lan.time)
+    for _ in range(15):
+        lan.pass_time(1)
+        assert not warnings(lan, "subnet-not-redundant")
+
+
 def test_reports_of_many_subnets_take_several_messages(lan):
     many = [
         Subnet(Network(0x0B000000 + (n << 8), 24), relays=(Network(0x0B000001 + (n << 8), 32),)) for n in range(400)

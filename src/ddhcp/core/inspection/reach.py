@@ -145,7 +145,8 @@ class ReachInspection(Component):
             peer = self._peers.get(address)
             if peer is None:
                 continue
-            untold = (0, keys[-1]) if peer.is_ddhcp and keys else self._leases.plan.prefix.span
+            is_ddhcp = peer.is_ddhcp or peer.partner_address  # a stored partner has yet to be heard
+            untold = (0, keys[-1]) if is_ddhcp and keys else self._leases.plan.prefix.span
             for first, last in [untold] if peer.served is None else peer.served.spans:
                 for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
                     if len(found[network]) < MAX_SERVERS and address not in found[network]:
