@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 from test_suspend_resume import suspend_and_resume
 
@@ -98,6 +100,21 @@ def test_a_crash_does_not_hide_that_a_client_returned_within_the_renewal_slack(r
     lan.start(1)
     heal(lan)
     assert lan.storing(lan.held[client]) == ([0, 1] if returns else [])
+
+
+@pytest.mark.parametrize("is_released_last", [False, True])
+def test_a_crash_does_not_confuse_a_grant_with_a_release_that_was_seconds_apart(is_released_last):
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.partition()
+    lan.run_for(100)
+    steps = [partial(lan.give_back, client, at=0), partial(lan.boot, client, at=1)]
+    for step in steps[::-1] if is_released_last else steps:
+        step()
+        lan.run_for(5)
+    lan.start(1)
+    heal(lan)
+    assert lan.storing(lan.held[client]) == ([] if is_released_last else [0, 1])
 
 
 def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():

@@ -135,7 +135,7 @@ class Encoder(Component):
                 record.flags |= wire.IS_UNSHARED
         record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
-        if lease.state in HELD and (granted_at := self._estimate_grant(lease)) is not None:
+        if lease.state in HELD and (granted_at := self._estimate_grant(lease, now)) is not None:
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
@@ -143,7 +143,7 @@ class Encoder(Component):
         record.relay_info, record.fqdn_flags = relay_field[:_MAX_TEXT], lease.fqdn_flags
         return record
 
-    def _estimate_grant(self, lease: Lease) -> float | None:
+    def _estimate_grant(self, lease: Lease, now: float) -> float | None:
         """Return the earliest that a lease's last grant can have been, if a restart or suspension hides its time."""
         absence = self._context.absence
         if lease.renewed_at > absence.clock_resumed_at:
@@ -153,7 +153,8 @@ class Encoder(Component):
             return None
         # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
         ends_at = (lease.held_until if is_restored else lease.expires_at) - self._context.config.renewal_slack_s
-        return max(lease.renewed_at, ends_at - with_margin_s(lease.term_s)) - absence.clock_stopped_s
+        age_s = with_margin_s(now - (ends_at - lease.term_s))  # the clocks have drifted apart since the grant
+        return max(lease.renewed_at, now - age_s) - absence.clock_stopped_s
 
     def digest(self, index: BlockIndex) -> int:
         """Return a checksum of a block's lease records. It leaves out expiry times, which differ from node to node."""
