@@ -183,7 +183,8 @@ class Authority(Component):
         lease = self._leases.at(address)
         if lease is not None and is_taken(lease.state) and not lease.has_agreed:
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state)
-            return None if is_void_offer or self._may_be_reassigned(lease, now) else SELF
+            if not is_void_offer:  # else the address is as free as before, and its allocator decides
+                return None if self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
         if lease is not None and lease.has_agreed and not self.is_reserved_everywhere(address, replicas):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)

@@ -284,6 +284,24 @@ def test_an_unleased_reserved_address_is_obtained_from_the_block_owner() -> None
     assert swarm.answers[-1].message.message_type == c.ACK
 
 
+@pytest.mark.parametrize("jitter_s", [0.001, 0.1])
+def test_a_host_gets_a_new_reservation_whichever_starting_node_wins_its_block(jitter_s: float) -> None:
+    """The host's node sets the address aside, and loses the block before it can send the offer."""
+    config = NodeConfig(POOL, tentative_timeout_s=2)
+    for seed in range(32):
+        wanted = address(f"10.0.0.{32 * (seed % 8) + 13}")
+        policy = Policy(reservations=(Reservation((mac(1),), address=wanted),))
+        swarm = VirtualSwarm(3, config, seed=seed, jitter_s=jitter_s)
+        swarm.run_for(0.5)
+        for node in range(3):
+            swarm.feed(node, e.Reconfigure(replace(config, policy=policy)))
+        swarm.run_for(swarm.rng.uniform(0, 3))
+        while not swarm.answers and swarm.now < 1020:
+            swarm.client_sends(0, discover(1))
+            swarm.run_for(0.25)
+        assert {answer.message.yiaddr for answer in swarm.answers} == {wanted}, seed
+
+
 def test_no_node_gives_a_reserved_address_to_another_client() -> None:
     swarm = swarm_of(2)
     swarm.client_sends(0, discover(1))

@@ -13,6 +13,7 @@ from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import SELF
+from ...state.replica_sets import ReplicaSet
 from ..exchange import Exchange
 from .offers import Offers
 
@@ -40,7 +41,9 @@ class ReservedOffers(Component):
         """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
         self._unclaimed.open_reserved(address, now)
-        if self._authority.state(index, now) is SETTLING or not self._context.can_commit:
+        state = self._authority.state(index, now)
+        replicas = self._replica_sets.at(address) if state.is_serving else None
+        if state is SETTLING or not self._context.can_commit:
             self._offers.wait(exchange, now)
             return True
         if self._authority.node_for(address, now) == SELF:
@@ -50,12 +53,10 @@ class ReservedOffers(Component):
         elif self._lookup.confirm_address(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._authority.state(index, now).is_serving and self._replica_sets.at(address).syncing_since is not None:
+        elif replicas is not None and self._awaits_members(replicas):
             self._offers.wait(exchange, now)  # until the replicas have answered or count as unreachable
             return True
-        elif (
-            self._authority.state(index, now).is_serving and self._replica_sets.at(address).epoch
-        ):  # else it is unclaimed
+        elif replicas is not None and replicas.epoch:  # else it is unclaimed
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
@@ -67,6 +68,12 @@ class ReservedOffers(Component):
             return True
         self.log_unavailable(exchange, address, reason)
         return False
+
+    def _awaits_members(self, replicas: ReplicaSet) -> bool:
+        """Return whether a comparison runs, or a member's first claim has overtaken the set that it has founded."""
+        owner = self._authority.owner_address(replicas.index)
+        is_founding = not replicas.epoch and any(x.address == owner and not x.is_unreachable for x in replicas.peers)
+        return replicas.syncing_since is not None or is_founding
 
     def log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
