@@ -13,7 +13,6 @@ from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import SELF
-from ...state.replica_sets import ReplicaSet
 from ..exchange import Exchange
 from .offers import Offers
 
@@ -42,7 +41,6 @@ class ReservedOffers(Component):
         index = self._context.pool.index_of(address)
         self._unclaimed.open_reserved(address, now)
         state = self._authority.state(index, now)
-        replicas = self._replica_sets.at(address) if state.is_serving else None
         if state is SETTLING or not self._context.can_commit:
             self._offers.wait(exchange, now)
             return True
@@ -53,10 +51,10 @@ class ReservedOffers(Component):
         elif self._lookup.confirm_address(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif replicas is not None and self._awaits_members(replicas):
-            self._offers.wait(exchange, now)  # until the replicas have answered or count as unreachable
+        elif self._awaits_members(address, now):
+            self._offers.wait(exchange, now)
             return True
-        elif replicas is not None and replicas.epoch:  # else it is unclaimed
+        elif state.is_serving and self._replica_sets.at(address).epoch:  # else it is unclaimed
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
@@ -66,16 +64,28 @@ class ReservedOffers(Component):
             self._offers.wait(exchange, now)
             self._claimer.want(index, now)
             return True
-        self.log_unavailable(exchange, address, reason)
+        self._log_unavailable(exchange, address, reason)
         return False
 
-    def _awaits_members(self, replicas: ReplicaSet) -> bool:
-        """Return whether a comparison runs, or a member's first claim has overtaken the set that it has founded."""
-        owner = self._authority.owner_address(replicas.index)
+    def on_unconfirmed(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Resume after no peer has confirmed a reserved address. Returns False if the client needs a dynamic one."""
+        if self._awaits_members(address, now):
+            self._offers.wait(exchange, now)
+            return True
+        self._log_unavailable(exchange, address, "owner-refused")
+        return False
+
+    def _awaits_members(self, address: Address, now: float) -> bool:
+        """Return whether the replicas have yet to agree on who decides, or to count as unreachable."""
+        index = self._context.pool.index_of(address)
+        if not self._authority.state(index, now).is_serving or self._authority.node_for(address, now) == SELF:
+            return False
+        replicas, owner = self._replica_sets.at(address), self._authority.owner_address(index)
+        # A member's first claim may overtake the news that it has founded the set.
         is_founding = not replicas.epoch and any(x.address == owner and not x.is_unreachable for x in replicas.peers)
         return replicas.syncing_since is not None or is_founding
 
-    def log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:
+    def _log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
         self._context.count_for(address, "reservations_unavailable")
         client = exchange.log_fields(address)

@@ -93,7 +93,8 @@ class DiscoverHandler(Component):
             self._offers.offer_remote(exchange, address, now, is_held=is_held)
             return
         if exchange.policy.reserved is not None:
-            self._reserved.log_unavailable(exchange, exchange.policy.reserved, "owner-refused")
+            if self._reserved.on_unconfirmed(exchange, exchange.policy.reserved, now):
+                return
         elif self._awaits_adoption(exchange, now):
             return  # the lookup reported that the owner is unreachable
         self._offers.offer_own(exchange, now)
