@@ -25,7 +25,7 @@ from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
 from .multicast_claims import INQUIRIES, LAN_GAP_S, SOON_GAP_S, UNSPACED_GAP_S, URGENT_GAP_S
-from .spare_addresses import MAX_CLAIMING, SpareAddresses
+from .spare_addresses import MAX_CLAIMING, RESCAN_AFTER_S, SpareAddresses
 
 CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
 MAX_CANDIDATES = 4096  # bounds a selection to milliseconds in the largest pool
@@ -117,8 +117,10 @@ class BlockClaimer(Component):
             is_burst = supply.is_lan_burst(now) and self._context.assumes_partition
             if is_burst or waiting:
                 self._expedite(now, is_burst=is_burst)
-        if supply.retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
-            self._retries.set(scope, supply.retry_at)
+        # A claim may be lost or yield nothing, and nothing else looks at a subnet behind a relay agent again.
+        retry_at = min(supply.retry_at, now + RESCAN_AFTER_S) if scope and waiting else supply.retry_at
+        if retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
+            self._retries.set(scope, retry_at)
 
     def _supply_of(self, scope: ScopeNumber) -> SpareAddresses:
         if self._plan is not self._leases.plan:  # scopes may have been renumbered
