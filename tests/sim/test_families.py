@@ -149,6 +149,7 @@ REGRESSIONS = {
     "a reserved host is given a borrowed address": ("clocks", 50000, {}),
     "a reserved host is given a dynamic address during a comparison": ("subnets", 60069, {}),
     "a relayed client waits for a claim that has yielded nothing": ("ipv6-edits", 8500019, {}),
+    "differing partners leave a renewal with option 54 to each other": ("readme", 8500028, {}),
     "a starting server borrows an address for a reserved host": ("clocks", 70003, {}),
     "two members pass free addresses back and forth": ("sites", 70065, {}),
     "all candidates refuse during a rolling restart, for good": ("mesh-edits", 90017, {}),

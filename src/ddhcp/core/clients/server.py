@@ -144,7 +144,8 @@ class Server(Component):
         else:
             is_bound = event.source == ciaddr and (is_held or not may_select)
         # It may be accepting the offer of a partner with other ranges, and a NAK would make it start over.
-        is_bound = is_bound and not any(not peer.is_unreachable and plan_differs(peer) for peer in named)
+        if is_bound and any(not peer.is_unreachable and plan_differs(peer) for peer in named):
+            is_bound = is_held and lease is not None and self._leases.plan.allows(ciaddr, lease.identity, lease.chaddr)
         if is_bound:
             request.ciaddr = ciaddr
             request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
