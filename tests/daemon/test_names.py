@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import random
 import threading
@@ -143,6 +144,26 @@ def test_a_name_follows_its_client_within_one_second(old: int, new: int) -> None
     for receiver, sender in (tables, tables[::-1]):
         receiver.merge(sender.rankings())
         assert labels(receiver) == {new: "laptop"}
+
+
+@pytest.mark.parametrize("polled_at", [5.7, 6.1, 6.4, 6.9])
+@pytest.mark.parametrize("is_replicated", [False, True])
+def test_the_first_of_two_clients_within_a_second_keeps_the_name(polled_at: float, is_replicated: bool) -> None:
+    granted = [NamedLease(9, "pc", PRINTER, renewed_at=5.2), NamedLease(2, "pc", STRANGER, renewed_at=5.6)]
+    tables = [NameTable(FirstUseTimes()) for _ in granted]
+    for table, own, other in zip(tables, granted, granted[::-1], strict=True):
+        reply = messages.decode(messages.encode(messages.NamesReply(1, 0, (other,)), polled_at), polled_at)
+        assert isinstance(reply, messages.NamesReply)
+        undated = [replace(other, renewed_at=-math.inf)] if is_replicated else []
+        directory = Directory()
+        directory.set_local({each.address: each for each in (own, *undated)}, ())
+        directory.set_remote({b"peer": reply.leases}, polled_at)
+        for lease in filter(None, directory.take_changed().values()):
+            table.put(lease, "", 7)
+        table.resolve()
+    for receiver, sender in (tables, tables[::-1]):
+        receiver.merge(sender.rankings())
+    assert [labels(table) for table in tables] == [{9: "pc"}] * 2
 
 
 def test_reserved_names_cannot_be_taken_by_other_clients() -> None:

@@ -83,7 +83,8 @@ class Directory:
         leases = [lease for lease in (self._reserved.get(address), self._local.get(address), remote) if lease]
         if len(leases) > 1:  # not every source knows when the client last renewed
             holder_mac = leases[1].mac if address in self._reserved and leases[1].is_configured else b""
-            return replace(leases[0], renewed_at=max(lease.renewed_at for lease in leases), holder_mac=holder_mac)
+            last = max(leases, key=lambda lease: lease.renewed_at)
+            return replace(leases[0], renewed_at=last.renewed_at, rounding_s=last.rounding_s, holder_mac=holder_mac)
         return leases[0] if leases else None
 
 

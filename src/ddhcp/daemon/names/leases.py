@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Container
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 from itertools import islice
 
@@ -48,6 +48,7 @@ class NamedLease:
     renewed_at: float = -math.inf
     expires_at: float = math.inf
     holder_mac: bytes = b""  # of a reservation: the MAC in its address's lease, which it need not list
+    rounding_s: float = field(default=0.0, compare=False)  # by which ``renewed_at`` may be too early
 
     @property
     def is_ipv6(self) -> bool:

@@ -171,7 +171,8 @@ def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
             raise ValueError("malformed lease in memo")
         label = _decode_label(data[id_at - label_size : id_at])
         if not FIRST_SLOT <= address < FIRST_IPV6:  # version 0.3 takes a replica's slots for IPv4 addresses
-            yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
+            times = (now - age_s, now + left_s)
+            yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, *times, rounding_s=1)
 
 
 def _packed(address: int) -> bytes:

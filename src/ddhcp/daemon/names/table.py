@@ -133,8 +133,9 @@ class NameTable:
         is_renewal = before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac)
         if before is not None and is_renewal:
             renewed_at_s = max(renewed_at_s, before.renewed_at_s)
-        # The renewal time orders clients that arrived between two updates of this table.
-        seen_at = lease.renewed_at if renewed_at_s and not is_renewal else now
+        # The renewal time orders clients that arrived between two updates of this table. The earliest time that any
+        # node has seen counts for good, so it must not be too early.
+        seen_at = min(lease.renewed_at + lease.rounding_s, now) if renewed_at_s and not is_renewal else now
         first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
         candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, observed_at_s, now)
