@@ -181,6 +181,7 @@ REGRESSIONS = {
     "a server in doubt offers an address that it then finds in use": ("stale", 7600008, {}),
     "a peer-down prolongs the wait after a lost disk": ("outages", 7600002, {}),
     "a restart hides that a client has returned since its release": ("cascade", 7800039, {}),
+    "a member that knows of no release frees the address": ("readme", 8600012, {}),
 }
 
 

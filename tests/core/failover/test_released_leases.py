@@ -133,6 +133,24 @@ def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
 
 
 @pytest.mark.parametrize("at", [0, 1])
+def test_a_release_in_doubt_outlasts_the_expiry_whichever_member_frees_the_address(at):
+    lan = VirtualLan(3)
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(60)
+    lan.kill(2)
+    lan.cut = lambda sender, receiver: True
+    lan.give_back(client, at=at)
+    lan.start(1 - at)  # it cannot tell whether it renewed the lease before this
+    heal(lan)
+    lan.declare_down(2, at=0)
+    lan.run_for(2 * LEASE_S)
+    lan.disks[2].leases[lan.held[client]].expires_at += 2 * LEASE_S  # it returns with its clock behind
+    lan.start(2)
+    lan.run_for(60)
+    assert lan.storing(lan.held[client]) == []
+
+
+@pytest.mark.parametrize("at", [0, 1])
 def test_a_client_with_a_lease_from_each_side_of_a_partition_is_offered_the_one_that_it_names(at):
     lan = VirtualLan()
     lan.partition()

@@ -108,6 +108,8 @@ class ExpiryAgreement(Component):
             self.cancel(lease, now)
             return
         self._leases.extend(lease, now + record.remaining_s)
+        if record.flags & wire.IS_RELEASED and lease.last_release() is None:
+            lease.doubted_at = -math.inf  # the member does not date the release, so it voids no grant
         released_at = lease.released_at
         if released_at is not None and (lease.doubted_at is not None or self._may_follow(released_at, record, now)):
             lease.doubted_at = released_at

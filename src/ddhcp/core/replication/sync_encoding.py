@@ -172,7 +172,9 @@ def _flags(lease: Lease, to: NodeIdentity) -> int:
     flags = wire.HAS_AGREED if lease.has_agreed else 0
     if lease.agreed_by is not None and to not in lease.agreed_by:
         flags |= wire.PROPOSES_END
-    if lease.released_at is not None or lease.state is LeaseState.RELEASED:
+    # Only a proposal ends a running lease, so other records can also tell of a release in doubt.
+    released_at = lease.released_at if flags & wire.PROPOSES_END else lease.last_release()
+    if released_at is not None or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED
     if lease.granted_at > -math.inf:
         flags |= wire.HAS_GRANTED

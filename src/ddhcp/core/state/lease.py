@@ -58,7 +58,7 @@ class Lease:
     ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
     ``released_at``: grants before this time are void. ``doubted_at``: the same, if a later grant cannot be ruled out;
-        the address then waits for the expiry.
+        the address then waits for the expiry. Minus infinity if only another member knows when, which is not stored.
     ``agreed_by``: the members that accepted this node's proposal to end the binding; None without a proposal.
     """
 
@@ -123,7 +123,7 @@ class Lease:
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
             self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
-            self.last_release() if self.state is KEPT else None, self.ipv6,
+            self.last_release() if self.state is KEPT and self.doubted_at != -math.inf else None, self.ipv6,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:
