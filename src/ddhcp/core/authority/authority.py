@@ -140,7 +140,10 @@ class Authority(Component):
             return False
         if holder is not None:  # the partner may have renewed it, or freed and reassigned it
             is_possible = not holder.has_agreed or self._partners.believes(None, now)
-            return self.may_have_expired(holder, now) and not standing.is_confirmed and is_possible
+            # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
+            looks_free = holder.has_agreed and holder.expires_at <= now
+            is_left = looks_free and all(self._partners.believes(peer.address, now) for peer in replicas.peers)
+            return self.may_have_expired(holder, now) and (is_left or not standing.is_confirmed) and is_possible
         if allocator == SELF:
             return state is states.UNCONFIRMED or state is states.RECOVERING
         # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
