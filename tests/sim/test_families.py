@@ -182,6 +182,8 @@ REGRESSIONS = {
     "a peer-down prolongs the wait after a lost disk": ("outages", 7600002, {}),
     "a restart hides that a client has returned since its release": ("cascade", 7800039, {}),
     "a member that knows of no release frees the address": ("readme", 8600012, {}),
+    "an agreement outlasts the server that leased the address again": ("cascade", 8700028, {}),
+    "a restart prolongs a lease that was cut to the lead time": ("routed", 8700007, {}),
 }
 
 

@@ -11,6 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from support.roaming_helpers import SERVER_ID, message, replies_to
+from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 60
@@ -116,3 +117,30 @@ def test_all_replicas_keep_an_expired_binding_while_one_is_unreachable():
     swarm.run_for(15)
     kept = [lease.address for lease in swarm.nodes[0].leases() if lease.state == "kept"]
     assert [address for address in kept if swarm.nodes[1]._components.leases.binding(address) is None] == []
+
+
+def test_an_agreement_does_not_outlast_the_server_that_leased_the_address_again():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    address = lan.held[client]
+    lan.cut = lambda sender, receiver: any(lan.disks[each].leases[address].has_agreed for each in (0, 1))
+    lan.run_for(lan.granted[client] + 600)
+    (agreed,) = (each for each in (0, 1) if lan.disks[each].leases[address].has_agreed)
+    assert lan.boot(client, at=1 - agreed)
+    assert lan.held[client] == address
+    lan.kill(1 - agreed)
+    lan.run_for(300)  # until its beacons are missed
+    assert 0 not in lan.renew([client], at=agreed)
+
+
+def test_a_restart_does_not_prolong_a_lease_that_was_cut_to_the_lead_time():
+    lan = VirtualLan()
+    term_s = lan.granted[lan.arrive(1, at=0)[0]]
+    lan.cut = lambda sender, receiver: sender == 1  # the replica's acknowledgement is lost
+    (client,) = lan.arrive(1, at=0)
+    assert lan.granted[client] == lan.nodes[0].config.lead_time_s
+    lan.partition(False)
+    lan.run_for(term_s / 2)
+    lan.start(1)
+    lan.run_for(term_s / 2 + 300)
+    assert lan.storing(lan.held[client]) == []

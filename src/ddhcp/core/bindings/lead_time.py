@@ -11,7 +11,7 @@ from ...primitives.identifiers import Address, NodeIdentity
 from ..state.component import Component, State
 from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
-from .record_publisher import Publisher
+from .record_publisher import REAFFIRM, Publisher
 
 WAIT_S: Final = 0.6  # allows two SYNC retransmissions, and ends well before clients retransmit
 MAX_WAITING: Final = 16384  # further clients get the lead time at once
@@ -93,6 +93,11 @@ class AckGate(Component):
         if now <= waiting.until + WAIT_S:  # after a later ACK, the lease would outlast its record
             for reply in waiting.replies.values():
                 reply(lease_s, now)
+        if lease_s < waiting.lease_s:
+            # A replica may have the record. After a crash, it would assume that it had renewed the full lease.
+            self._leases.bind(address, lease.identity, lease.chaddr, LEASED, now + lease_s)
+            lease.cover(lease_s, self._context.config.renewal_slack_s)
+            self._publisher.publish(address, REAFFIRM, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next send the ACKs that wait for replication, infinity if never."""
