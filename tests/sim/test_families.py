@@ -184,6 +184,7 @@ REGRESSIONS = {
     "a member that knows of no release frees the address": ("readme", 8600012, {}),
     "an agreement outlasts the server that leased the address again": ("cascade", 8700028, {}),
     "a restart prolongs a lease that was cut to the lead time": ("routed", 8700007, {}),
+    "a server with another subnet refuses a client that accepts its partner's offer": ("edits", 8800001, {}),
 }
 
 

@@ -113,22 +113,32 @@ class Server(Component):
         if kind == c.LEASEQUERY:
             self._queries.answer(request, link, now)
             return
-        if kind == c.REQUEST:
-            self._normalise_renewal(request, event, link)
+        may_be_selecting = kind == c.REQUEST and self._normalise_renewal(request, event, link)
         exchange = self._admission.admit(
             request, binding_identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
         )
-        if exchange is not None:
+        if exchange is None:
+            return
+        if may_be_selecting and not self._fits(exchange):  # a NAK would make the client start over
+            self._context.tally.requests += 1
+            self._requests.on_other_server_chosen(exchange)
+        else:
             self._answer(exchange, kind, event, now)
 
-    def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> None:
+    def _fits(self, exchange: Exchange4) -> bool:
+        """Return whether this node's configuration lets a client keep the address that it uses."""
+        address = exchange.in_use
+        return exchange.policy.reserved in (None, address) and self._eligibility.misfit(exchange, address) is None
+
+    def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> bool:
         """Remove options 50 and 54 from a renewal or rebind, where some clients send them (RFC 2131 Table 4).
 
         Other clients fill in ciaddr before they have an address, so it takes a sign that the address is in use.
+        Returns whether the client may instead be accepting the offer of a partner with another configuration.
         """
         ciaddr = Address(read_u32(event.data, CIADDR_AT))
         if not ciaddr or request.requested_address not in (None, ciaddr):
-            return
+            return False
         lease = self._leases.at(ciaddr)
         is_held = lease is not None and lease.state in HELD and lease.chaddr == request.chaddr
         named = [peer for peer in self._peers.partners.values() if peer.partner_address == request.server_identifier]
@@ -143,13 +153,13 @@ class Server(Component):
             is_bound = is_held or event.source == ciaddr
         else:
             is_bound = event.source == ciaddr and (is_held or not may_select)
-        # It may be accepting the offer of a partner with other ranges, and a NAK would make it start over.
-        if is_bound and any(not peer.is_unreachable and plan_differs(peer) for peer in named):
-            is_bound = is_held and lease is not None and self._leases.plan.allows(ciaddr, lease.identity, lease.chaddr)
-        if is_bound:
-            request.ciaddr = ciaddr
-            request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
-            request.options.pop(c.OPT_SERVER_ID, None)
+        differs = any(not peer.is_unreachable and plan_differs(peer) for peer in named)
+        if not is_bound or (differs and not is_held):
+            return False
+        request.ciaddr = ciaddr
+        request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
+        request.options.pop(c.OPT_SERVER_ID, None)
+        return differs
 
     def _answer(self, exchange: Exchange4, kind: int, event: DhcpReceived, now: float) -> None:
         context = self._context

@@ -298,11 +298,6 @@ class AddressPlan:
             return False
         return address in self._dynamic
 
-    def allows(self, address: Address, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether ``address`` is dynamic, or reserved for this client."""
-        reservation = self.reservation(address)
-        return self.is_dynamic(address) if reservation is None else reservation.recognises(identity, chaddr)
-
     def binding6(self, slot: Address, identity: bytes) -> Binding6 | None:
         """Return the binding of a slot to an IA whose location is unknown; None if the slot is in no pool."""
         run = None if self.slots is None else self.slots.run_at(slot)
