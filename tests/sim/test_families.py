@@ -185,6 +185,7 @@ REGRESSIONS = {
     "an agreement outlasts the server that leased the address again": ("cascade", 8700028, {}),
     "a restart prolongs a lease that was cut to the lead time": ("routed", 8700007, {}),
     "a server with another subnet refuses a client that accepts its partner's offer": ("edits", 8800001, {}),
+    "a router whose elapsed time stays 0 ties up the last addresses": ("ipv6-edits", 8900041, {}),
 }
 
 

@@ -386,13 +386,15 @@ def test_a_client_that_loses_its_prefix_in_a_full_pool_asks_again_soon():
     assert_disjoint(clients)
 
 
-def test_a_router_that_keeps_soliciting_for_a_prefix_does_not_tie_up_the_last_addresses():
+@pytest.mark.parametrize(("elapsed", "solicits"), [(100, 1), (0, 3)])
+def test_a_router_that_keeps_soliciting_for_a_prefix_does_not_tie_up_the_last_addresses(elapsed, solicits):
     pool = PrefixPool(prefix("2001:db8:1000::/56"), 56)
     subnet = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::101"),), prefix_pools=(pool,))
     lan = Lan6(policy=Policy(subnets6=(subnet,)))
     assert len(lan.client().boot()) == 2
-    router = lan.client(options={c.OPT_ELAPSED_TIME: (100).to_bytes(2, "big")})
-    assert router.send(c.SOLICIT) is not None
+    router = lan.client(options={c.OPT_ELAPSED_TIME: elapsed.to_bytes(2, "big")})
+    for _ in range(solicits):
+        assert router.send(c.SOLICIT) is not None
     assert [each for _, answer in lan.answers6 for each in valid(answer, NA)] != []
     assert len(lan.client(kinds=[NA]).boot()) == 1
 

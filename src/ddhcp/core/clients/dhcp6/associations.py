@@ -44,6 +44,7 @@ from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
 _XID_BITS: Final = 24
+_COPIES: Final = 2  # of one transmission, as through two relay agents
 
 
 class IaExchange(Exchange):
@@ -309,8 +310,14 @@ class Associations(Component):
     def _on_reply(self, transaction: Transaction, now: float) -> None:
         if transaction.commits:
             self._release_withdrawn(transaction, now)
-        elif any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b"")):
+        elif self._is_retransmitted(transaction):
             self._withdraw_partial_offers(transaction)
+
+    def _is_retransmitted(self, transaction: Transaction) -> bool:
+        """Return whether a Solicit has been answered before. Some clients leave the elapsed time at 0."""
+        latest = (self._decisions.latest(each.chaddr) for each in transaction.associations)
+        is_repeated = any(each is not None and each.times > _COPIES for each in latest)
+        return is_repeated or any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b""))
 
     def _withdraw_partial_offers(self, transaction: Transaction) -> None:
         """Set nothing aside for a client that keeps soliciting while an IA gets nothing, as many routers do."""
