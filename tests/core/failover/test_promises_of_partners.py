@@ -70,6 +70,17 @@ def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(l
     assert fills_the_range(lan, 0)
 
 
+@pytest.mark.parametrize("has_crashed", [False, True])
+def test_a_longer_lease_time_applies_only_once_the_partner_has_answered(lan, a, has_crashed):
+    staying = lan.arrive(1)
+    lan.run_for(5)
+    if has_crashed:
+        lan.stopped.add(a)  # which its partner has yet to notice
+    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    lan.run_for(0.1)
+    assert lan.renew(staying, at=1 - a) == {LONG_S if has_crashed else 5 * LONG_S}
+
+
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
     lan.arrive(10)
     lan.stop(a)

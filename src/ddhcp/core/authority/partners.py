@@ -123,10 +123,12 @@ class Partners(Component):
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
 
     def known_term_s(self) -> int:
-        """Return the longest lease that all missing partners would wait for. They have not seen later edits."""
+        """Return the longest lease that all partners would wait for. They have not seen edits since they answered."""
         known_s = NEVER
         for peer in self._peers.partners.values():
-            if self.state(peer) is not NORMAL and peer.address not in self._peers.retired:
+            # A partner counts as normal for some seconds after its crash.
+            is_behind = peer.known_term_s < self._context.longest_term_s or self.state(peer) is not NORMAL
+            if is_behind and peer.address not in self._peers.retired:
                 known_s = min(known_s, peer.known_term_s or NEVER)
         return known_s
 

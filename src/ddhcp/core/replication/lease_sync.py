@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection
+from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
@@ -162,6 +163,12 @@ class Channels(Component):
     def on_peer_seen(self, peer: Peer, now: float) -> None:
         """Probe an unreachable peer from which a message has arrived."""
         self._schedule(self.to(peer, now), now)
+
+    def probe_partners(self, now: float) -> None:
+        """Make each partner acknowledge a replication message."""
+        for peer in self._peers.partners.values():
+            for replicas in islice(self._replica_sets.shared_with(peer.address), 1):
+                self.update(peer, replicas.index, now)
 
     def reconnect(self, now: float) -> None:
         """Restart the replication timeouts of all peers after this node was paused or disconnected."""
