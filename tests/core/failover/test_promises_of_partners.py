@@ -81,6 +81,16 @@ def test_a_longer_lease_time_applies_only_once_the_partner_has_answered(lan, a, 
     assert lan.renew(staying, at=1 - a) == {LONG_S if has_crashed else 5 * LONG_S}
 
 
+def test_a_partner_is_not_expected_to_remember_a_lease_time_that_was_lowered(lan, a):
+    staying = lan.arrive(1)
+    for number in (0, 1):
+        set_lease_time(lan, number, LONG_S // 2)
+    lan.run_for(1)
+    lan.kill(a)
+    set_lease_time(lan, 1 - a, LONG_S)
+    assert lan.renew(staying) == {LONG_S // 2}
+
+
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
     lan.arrive(10)
     lan.stop(a)

@@ -127,7 +127,7 @@ class Partners(Component):
         known_s = NEVER
         for peer in self._peers.partners.values():
             # A partner counts as normal for some seconds after its crash.
-            is_behind = peer.known_term_s < self._context.longest_term_s or self.state(peer) is not NORMAL
+            is_behind = peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL
             if is_behind and peer.address not in self._peers.retired:
                 known_s = min(known_s, peer.known_term_s or NEVER)
         return known_s
@@ -201,7 +201,7 @@ class Partners(Component):
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
-        peer.is_stopping, peer.known_term_s = is_stopping, self._context.longest_term_s
+        peer.is_stopping, peer.known_term_s = is_stopping, self._context.configured_term_s
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))

@@ -62,7 +62,7 @@ class Peer:
 
     ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
     ``protected_until``: until then it may have leases although it is down.
-    ``known_term_s``: the longest lease time when it last replicated, 0 if unknown.
+    ``known_term_s``: the longest configured lease time when it last replicated, 0 if unknown.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.

@@ -86,7 +86,7 @@ class Context:
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
-    ``lease_time_s``: the current default lease time.
+    ``lease_time_s``: the current default lease time. ``policy_term_s``: the longest that the DHCP policy sets.
     ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
     ``previous_claims_until``: when claims from before the last restart expire at the latest.
     ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
@@ -110,7 +110,7 @@ class Context:
         self.stopping_since = math.inf
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
-        self.longest_term_s = self.lease_time_s
+        self.longest_term_s = self.policy_term_s = self.lease_time_s
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.started_at = 0.0
@@ -160,6 +160,11 @@ class Context:
     def stopping(self) -> bool:
         """Whether the node is shutting down."""
         return self.stopping_since < math.inf
+
+    @property
+    def configured_term_s(self) -> int:
+        """The longest lease that may be granted. Unlike longer ones from before an edit, it outlasts a restart."""
+        return max(self.lease_time_s, self.policy_term_s)
 
     @property
     def claim_lifetime_s(self) -> int:

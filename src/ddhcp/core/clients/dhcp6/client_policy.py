@@ -100,8 +100,6 @@ class Policies6(Component):
         policy, slots = self._policy, self._policy.slots
         self._classes = Classifier(policy.classes)
         self._hosts: ReservationIndex | None = None
-        if slots is not None:
-            self._context.cover_lease(max(subnet.profile.lease_time_s or 0 for subnet in slots.subnets))
         if policy.reservations:
             located = partial(_located, slots=slots or SlotPlan((), (), ()))
             self._hosts = ReservationIndex(policy.hosts, ScopeNumber, located)

@@ -101,6 +101,7 @@ class PolicyResolver(Component):
         longest_s = self._context.config.lease_time_s
         for profile in self._profiles():
             longest_s = max(longest_s, profile.lease_time_s or 0, profile.max_lease_s or 0)
+        self._context.policy_term_s = longest_s
         self._context.cover_lease(longest_s)
 
     def replan(self) -> None:
@@ -115,7 +116,7 @@ class PolicyResolver(Component):
     def _profiles(self) -> Iterable[Profile]:
         policy = self._policy
         yield policy.everyone
-        for group in (policy.subnets, policy.classes, policy.hosts.special):
+        for group in (policy.subnets, policy.subnets6, policy.classes, policy.hosts.special):
             for each in group:
                 yield each.profile
 
