@@ -251,3 +251,65 @@ def test_a_lease_outlasts_a_release_whose_news_it_crosses(trips):
     assert lan.reboot([client], at=1) == {LEASE_S}
     lan.run_for(60)
     assert lan.storing(lan.held[client]) == [0, 1]
+
+
+def released_during_a_stop(servers=2):
+    """Return a LAN whose server 1 is stopped, and a client that has released its lease since."""
+    lan = VirtualLan(servers)
+    (client,) = lan.arrive(1, at=1)
+    lan.run_for(60)
+    lan.stop(1)
+    lan.give_back(client, at=0)
+    lan.run_for(30)
+    return lan, client
+
+
+@pytest.mark.parametrize("stopped_s", [0, LEASE_S / 2])
+@pytest.mark.parametrize("servers", [2, 3])
+def test_an_address_released_during_a_clean_stop_is_free_once_the_partner_is_back(servers, stopped_s):
+    lan, _ = released_during_a_stop(servers)
+    lan.run_for(stopped_s)
+    lan.start(1)
+    assert len(lan.arrive(126)) == 126
+
+
+@pytest.mark.parametrize(("has_carrier", "crashes"), [(True, False), (True, True), (False, True)])
+def test_a_release_during_a_clean_stop_frees_nothing_if_the_partner_has_served_the_client_alone(has_carrier, crashes):
+    lan, client = released_during_a_stop()
+    lan.partition()
+    lan.restart(1, has_carrier=has_carrier)
+    lan.run_for(15)
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    if crashes:
+        row = lan.disks[1].leases[lan.held[client]]
+        row.expires_at -= 600  # the clock is ahead at the next start, so the grant looks older than the release
+        row.held_until -= 600
+        lan.partition(False)
+        lan.start(1)
+    heal(lan)
+    assert is_withheld(lan, client)
+
+
+def test_the_first_renewal_after_a_clean_stop_is_stored_even_if_it_shortens_the_lease():
+    lan, client = released_during_a_stop()
+    lan.partition()
+    lan.start(1)
+    lan.feed(1, e.SetOption(c.OPT_LEASE_TIME, (LEASE_S // 2).to_bytes(4, "big")))
+    assert lan.renew([client], at=1) == {LEASE_S // 2}
+    assert lan.disks[1].leases[lan.held[client]].granted_s == LEASE_S // 2
+
+
+def test_a_clean_stop_does_not_vouch_for_the_process_after_a_later_crash():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=1)
+    lan.run_for(60)
+    lan.stop(1)
+    lan.start(1)
+    lan.renew([client], at=1)  # the row covers the next renewal
+    lan.partition()
+    lan.give_back(client, at=0)
+    lan.run_for(30)
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.start(1)
+    heal(lan)
+    assert is_withheld(lan, client)

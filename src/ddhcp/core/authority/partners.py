@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
+from ..compat.capabilities import takes_handovers
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
 from ..records import StoredLease, StoredPeer
@@ -143,6 +144,11 @@ class Partners(Component):
             return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
         return reuse is Reuse.YES and lease.since > peer.failed_at
 
+    def was_idle(self, node: NodeIdentity, since: float) -> bool:
+        """Return whether a member was stopped from an instant until the start of its running process."""
+        peer = self._peers.partners.get(node)
+        return peer is not None and peer.idle_since <= since
+
     def renewals_end_at(self, replicas: ReplicaSet) -> float:
         """Return when the last lease ends that a partner can have renewed after it was declared down."""
         former = (peer for peer in self._peers.partners.values() if not replicas.has_live(peer.address))
@@ -199,10 +205,16 @@ class Partners(Component):
         peer.has_handed_over = True
         self._context.internal_events.append(PeerChanged(peer))
 
-    def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
+    def on_restart(self, peer: Peer) -> None:
+        """Allow for grants that a peer's former process has not told."""
+        peer.idle_since = math.inf
+
+    def on_sync(self, peer: Peer, sequence: int, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
         peer.is_stopping, peer.known_term_s = is_stopping, self._context.configured_term_s
         if peer.has_handed_over and not is_stopping:
+            if sequence == peer.sequence + 1 and takes_handovers(peer):  # each start has advanced the sequence
+                peer.idle_since = peer.stopped_at
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
 

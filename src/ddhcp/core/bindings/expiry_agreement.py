@@ -111,7 +111,9 @@ class ExpiryAgreement(Component):
         if record.flags & wire.IS_RELEASED and lease.last_release() is None:
             lease.doubted_at = -math.inf  # the member does not date the release, so it voids no grant
         released_at = lease.released_at
-        if released_at is not None and (lease.doubted_at is not None or self._may_follow(released_at, record, now)):
+        if released_at is not None and (
+            lease.doubted_at is not None or self._may_follow(released_at, record, member, now)
+        ):
             lease.doubted_at = released_at
             self.cancel(lease, now)
         elif lease.agreed_by is not None and member not in lease.agreed_by and self._counts(lease, record):
@@ -123,8 +125,10 @@ class ExpiryAgreement(Component):
         peers = self._replica_sets.at(lease.address).peers
         return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
 
-    def _may_follow(self, released_at: float, record: AddressRecord, now: float) -> bool:
+    def _may_follow(self, released_at: float, record: AddressRecord, member: NodeIdentity, now: float) -> bool:
         """Return whether a member's last grant can be later than a release, so that the client may have come back."""
+        if not record.flags & wire.HAS_GRANTED and self._partners.was_idle(member, released_at):
+            return False
         is_measured = released_at >= self._context.absence.clock_resumed_at
         return not is_measured or record.granted_ago_ms / 1000 < (now - released_at) * (1 + DRIFT)
 

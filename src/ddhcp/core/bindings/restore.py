@@ -88,7 +88,9 @@ class Restorer(Component):
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
         lease.is_pending, lease.has_agreed = row.is_pending, row.has_agreed
         if lease.state is LEASED:
-            lease.expires_at, lease.granted_s, lease.held_until = row.latest_end(now), row.granted_s, row.held_until
+            lease.expires_at, lease.granted_s = row.latest_end(now), row.granted_s
+            # The first grant after a clean stop must wait for a commit, which records that this process has run.
+            lease.held_until = row.held_until if row.held_until > lease.expires_at else 0.0
             self._context.cover_lease(min(lease.expires_at - now, lease.term_s or math.inf))
             if lease.expires_at <= now:
                 lease.state = KEPT
