@@ -362,7 +362,7 @@ class Node:
         is_edited = config.policy != before.policy
         if not is_edited:  # the address plan stays, and knows reservations by their identity
             config = replace(config, policy=before.policy)
-        plan, term_s = self._leases.plan, self._context.configured_term_s
+        plan = self._leases.plan
         self._context.reconfigure(config)
         ended = self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
@@ -375,8 +375,6 @@ class Node:
         is_of_hosts = is_of_hosts and replace(config, policy=before.policy) == before
         self._components.on_links_changed(now, self._leases.plan.changed_reservations(plan) if is_of_hosts else None)
         self._components.ended_reservations.on_ended(ended, now)
-        if self._context.configured_term_s != term_s:  # a partner knows the lease time as of its last answer
-            self._components.channels.probe_partners(now)
         if self._leases.plan.digest != plan.digest:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:

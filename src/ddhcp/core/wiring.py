@@ -302,6 +302,7 @@ class Components(State):
             self.dhcp6.refresh()
             self.policies.stand_ins = self.dhcp6.links.stand_ins()
             self.load_balancer.own_slots = self.dhcp6.links.own_slots
+        self.channels.confirm_lease_time(now)
         self._advertise_links(now, only)
 
     def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:

@@ -91,6 +91,14 @@ def test_a_partner_is_not_expected_to_remember_a_lease_time_that_was_lowered(lan
     assert lan.renew(staying) == {LONG_S // 2}
 
 
+def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbeat(lan, a):
+    staying = lan.arrive(1)
+    lan.run_for(5)
+    lan.feed(a, e.SetOption(c.OPT_LEASE_TIME, (5 * LONG_S).to_bytes(4, "big")))
+    lan.run_for(0.1)
+    assert lan.renew(staying, at=a) == {5 * LONG_S}
+
+
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
     lan.arrive(10)
     lan.stop(a)

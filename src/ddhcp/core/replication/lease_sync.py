@@ -164,11 +164,12 @@ class Channels(Component):
         """Probe an unreachable peer from which a message has arrived."""
         self._schedule(self.to(peer, now), now)
 
-    def probe_partners(self, now: float) -> None:
-        """Make each partner acknowledge a replication message."""
+    def confirm_lease_time(self, now: float) -> None:
+        """Probe the partners that have not answered since the lease time was changed."""
         for peer in self._peers.partners.values():
-            for replicas in islice(self._replica_sets.shared_with(peer.address), 1):
-                self.update(peer, replicas.index, now)
+            if peer.known_term_s != self._context.configured_term_s:
+                for replicas in islice(self._replica_sets.shared_with(peer.address), 1):
+                    self.update(peer, replicas.index, now)
 
     def reconnect(self, now: float) -> None:
         """Restart the replication timeouts of all peers after this node was paused or disconnected."""
