@@ -99,6 +99,20 @@ def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbea
     assert lan.renew(staying, at=a) == {5 * LONG_S}
 
 
+def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a):
+    staying = lan.arrive(10, at=a)
+    set_lease_time(lan, a, 5 * LONG_S)  # in the file of one server only
+    lan.run_for(60)
+    lan.partition()
+    lan.run_for(60)
+    lan.renew(staying, at=a)
+    lan.kill(a)
+    lan.declare_down(a, at=1 - a)
+    lan.run_for(1.1 * LONG_S)
+    lan.arrive(SIZE, at=1 - a)
+    assert not lan.duplicates
+
+
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
     lan.arrive(10)
     lan.stop(a)

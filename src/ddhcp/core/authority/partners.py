@@ -7,7 +7,7 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import NodeIdentity
+from ...primitives.identifiers import Address, NodeIdentity
 from ..compat.capabilities import takes_handovers
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
@@ -123,7 +123,7 @@ class Partners(Component):
             return True
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
 
-    def known_term_s(self) -> int:
+    def known_term_s(self, address: Address) -> int:
         """Return the longest lease that all partners would wait for. They have not seen edits since they answered."""
         known_s = NEVER
         for peer in self._peers.partners.values():
@@ -131,6 +131,9 @@ class Partners(Component):
             is_behind = peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL
             if is_behind and peer.address not in self._peers.retired:
                 known_s = min(known_s, peer.known_term_s or NEVER)
+                # One that may still run goes by the term that it has stored, even if other subnets have longer ones.
+                if not self.is_stopped(peer) and (lease := self._leases.binding(address)) is not None:
+                    known_s = min(known_s, lease.term_s or NEVER)
         return known_s
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:

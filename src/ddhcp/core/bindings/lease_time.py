@@ -46,7 +46,7 @@ class LeaseTimes(Component):
 
     def known_s(self, address: Address, lease_s: int) -> int:
         """Shorten a lease time to what missing partners know of. One that takes over waits no longer."""
-        known_s = self._partners.known_term_s()
+        known_s = self._partners.known_term_s(address)
         return known_s if known_s < lease_s and self._leases.plan.is_in_ranges(address) else lease_s
 
     def limit_s(self, address: Address, lease_s: int, now: float) -> int:
