@@ -131,19 +131,15 @@ class Authority(Component):
 
     def believes(self, address: Address, now: float) -> bool:
         """Return whether to renew an address for its user, although this node may not allocate it (rule 12)."""
-        leases, index, standing = self._leases, self._context.pool.index_of(address), self._standing.state
+        leases, index = self._leases, self._context.pool.index_of(address)
         state, holder = self.state(index, now), leases.binding(address)
         if not state.is_serving or self.is_held(index) or not self.may_believe(address):
             return False
         replicas, allocator = self._replica_sets.at(address), leases.allocator(address)
         if not replicas.has_active(SELF):
             return False
-        if holder is not None:  # the partner may have renewed it, or freed and reassigned it
-            is_possible = not holder.has_agreed or self._partners.believes(None, now)
-            # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
-            looks_free = holder.has_agreed and holder.expires_at <= now
-            is_left = looks_free and all(self._partners.believes(peer.address, now) for peer in replicas.peers)
-            return self.may_have_expired(holder, now) and (is_left or not standing.is_confirmed) and is_possible
+        if holder is not None:
+            return self.may_have_expired(holder, now) and self._may_be_superseded(holder, replicas, now)
         if allocator == SELF:
             return state is states.UNCONFIRMED or state is states.RECOVERING
         # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
@@ -155,6 +151,15 @@ class Authority(Component):
         if replicas.has_live(allocator) and self._times.is_recovering(replicas, allocator, now):
             return False
         return self._partners.believes(None if allocator == NOBODY else allocator, now)
+
+    def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether a partner may have renewed an ended binding, or freed and reassigned its address, unheard."""
+        was_absent, partners = not self._standing.state.is_confirmed, self._partners
+        if not ended.has_agreed:
+            return was_absent
+        # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
+        is_left = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
+        return (was_absent or is_left) and partners.believes(None, now)
 
     def may_believe(self, address: Address) -> bool:
         """Return whether anything but the state of its block and of the partners rules out belief about an address."""
