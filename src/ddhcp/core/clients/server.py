@@ -112,18 +112,14 @@ class Server(Component):
         kind = request.message_type
         if kind == c.LEASEQUERY:
             self._queries.answer(request, link, now)
-            return
-        may_be_selecting = kind == c.REQUEST and self._normalise_renewal(request, event, link)
-        exchange = self._admission.admit(
-            request, binding_identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
-        )
-        if exchange is None:
-            return
-        if may_be_selecting and not self._fits(exchange):  # a NAK would make the client start over
-            self._context.tally.requests += 1
-            self._requests.on_other_server_chosen(exchange)
-        else:
+        elif kind == c.REQUEST:
+            self._on_request(request, link, event, now)
+        elif (exchange := self._admit(request, link, event, now)) is not None:
             self._answer(exchange, kind, event, now)
+
+    def _admit(self, request: Message, link: ClientLink, event: DhcpReceived, now: float) -> Exchange4 | None:
+        key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
+        return self._admission.admit(request, key, link, event, now)
 
     def _fits(self, exchange: Exchange4) -> bool:
         """Return whether this node's configuration lets a client keep the address that it uses."""
@@ -169,9 +165,6 @@ class Server(Component):
             self._forwarding.cancel(exchange)
             if self._admission.admit_discover(exchange, now):
                 self._discovers.handle(exchange, now)
-        elif kind == c.REQUEST:
-            context.tally.requests += 1
-            self._on_request(exchange, event, now)
         elif (event.waited_s > STALE_AFTER_S or event.is_overloaded) and kind in (c.RELEASE, c.DECLINE):
             # A peer may have renewed the lease while this message was queued. In a flood it is likely forged, and
             # the probe that would protect its victim may be lost.
@@ -188,8 +181,15 @@ class Server(Component):
             context.count("dhcp.recv_inform")
             self._on_inform(exchange, now)
 
-    def _on_request(self, exchange: Exchange4, event: DhcpReceived, now: float) -> None:
-        request = exchange.request
+    def _on_request(self, request: Message, link: ClientLink, event: DhcpReceived, now: float) -> None:
+        may_be_selecting = self._normalise_renewal(request, event, link)
+        exchange = self._admit(request, link, event, now)
+        if exchange is None:
+            return
+        self._context.tally.requests += 1
+        if may_be_selecting and not self._fits(exchange):  # a NAK would make the client start over
+            self._requests.on_other_server_chosen(exchange)
+            return
         if request.server_identifier is not None:
             if not self._admission.admit_selection(exchange, now):
                 self._requests.on_other_server_chosen(exchange)
