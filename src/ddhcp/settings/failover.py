@@ -40,8 +40,8 @@ LEAD_TIME = Setting(
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
-    'When an unreachable peer is declared down. "auto": after about two lease times, but "never" without a common '
-    'client link. "never": only by `ddhcpctl peer-down NODE`',
+    'When an unreachable peer is declared down, 30 s at least. "auto": after about two lease times, but "never" '
+    'without a common client link. "never": only by `ddhcpctl peer-down NODE`',
     reloadable=True,
 )  # fmt: skip
 SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)

@@ -251,9 +251,10 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept":
+            rest = f" The lease would have run for another {left}." if left_s >= 1 else ""
             return (
                 f"The lease of {address} to {who} has ended here. A peer may have renewed it, so the address is kept "
-                f"for that client until the replicas agree, and for at least {left}."
+                f"for that client until the replicas agree, or for a lease time after one is declared down.{rest}"
             )
         case "released":
             return f"{address} was released by {who}; it is free, and that client is preferred for it."

@@ -19,7 +19,7 @@ _MEANINGS = {
     NORMAL.name: "Leases are replicated.",
     INTERRUPTED.name: "All leases are renewed; new clients get only this node's free addresses.",
     STOPPED.name: "It was shut down cleanly; this node serves all clients.",
-    DOWN.name: "It counts as off; this node takes over its free addresses.",
+    DOWN.name: "It counts as off; this node takes over its free addresses, and after a lease time the expired ones.",
     UNCONFIRMED: "This node has not reached it since returning; stored leases are renewed.",
     RECOVERING: "One of the two lost lease records; new clients get the other's free addresses.",
 }
@@ -221,8 +221,9 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
         )
     if peer.phase == STOPPED.name:
         return (
-            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` frees the "
-            f"addresses that it has kept or may renew, and `ddhcpctl retire {name}` also removes it."
+            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` takes over "
+            "the addresses that it has kept, and after a lease time those that it may renew. "
+            f"`ddhcpctl retire {name}` also removes it."
         )
     if view.unconfirmed_s > 0:
         return "Known leases are still renewed."
