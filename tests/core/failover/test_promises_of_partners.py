@@ -113,6 +113,17 @@ def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has
     assert not lan.duplicates
 
 
+def test_a_lease_time_lowered_by_option_51_shortens_no_wait(lan, a):
+    lan.feed(1 - a, e.SetOption(c.OPT_LEASE_TIME, (LEAD_S // 2).to_bytes(4, "big")))
+    staying = lan.arrive(10, at=1 - a)
+    lan.partition()
+    assert lan.renew(staying, at=a) == {LONG_S}  # before it notices the cut
+    lan.kill(a)
+    lan.declare_down(a, at=1 - a)
+    lan.run_for(2 * LEAD_S)
+    assert len(lan.arrive(SIZE, at=1 - a)) == SIZE - 10
+
+
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):
     lan.arrive(10)
     lan.stop(a)

@@ -33,9 +33,13 @@ class FailoverTimes:
         self._context = context
         self._leases = leases
 
+    def _default_s(self) -> int:
+        """Return the default lease time. Other nodes keep the configured one if option 51 lowers it here."""
+        return max(self._context.lease_time_s, self._context.config.lease_time_s)
+
     def lease_s(self, index: BlockIndex) -> int:
         """Return the default lease time in an address block."""
-        plan, default_s = self._leases.plan, self._context.lease_time_s
+        plan, default_s = self._leases.plan, self._default_s()
         longest_s = 0
         for scope in plan.scopes_in(index):
             subnet = plan.subnet(scope)
@@ -44,7 +48,7 @@ class FailoverTimes:
 
     def longest_s(self, index: BlockIndex) -> int:
         """Return the longest lease that a client without a reserved address can get in a block."""
-        plan, default_s = self._leases.plan, self._context.lease_time_s
+        plan, default_s = self._leases.plan, self._default_s()
         return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (HOME_SCOPE,))
 
     def takeover_at(self, replicas: ReplicaSet) -> float:
