@@ -186,6 +186,7 @@ REGRESSIONS = {
     "a restart prolongs a lease that was cut to the lead time": ("routed", 8700007, {}),
     "a server with another subnet refuses a client that accepts its partner's offer": ("edits", 8800001, {}),
     "a router whose elapsed time stays 0 ties up the last addresses": ("ipv6-edits", 8900041, {}),
+    "each server leaves a prefix that both have removed to the other": ("ipv6-edits", 9200057, {}),
 }
 
 

@@ -227,6 +227,20 @@ def test_a_prefix_that_the_partner_extended_just_before_its_own_edit_stays_lease
     assert held in {x.binding6.text for x in lan.disks[first].leases.values() if x.state == "leased"}
 
 
+@pytest.mark.parametrize("at", [0, 1])
+def test_a_prefix_that_both_servers_have_cut_from_a_pool_is_not_left_to_the_other(at):
+    lan = Lan6()
+    lan.edit(subnets6=(replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:2000::/54"), 56),)),))
+    client = lan.client(kinds=[PD], at=1 - at)
+    (held,) = client.boot()
+    halves = map(prefix, ("2001:db8:2000::/55", "2001:db8:2000:200::/55"))  # in one block
+    rest = next(half for half in halves if not half.overlaps(prefix(held)))
+    lan.edit(subnets6=(replace(SUBNET, prefix_pools=(PrefixPool(rest, 56),)),))
+    client.at = at
+    client.send(c.REBIND)
+    assert [withdrawn(reply) for _, reply in lan.answers6] == [[held]]
+
+
 @pytest.mark.parametrize(("old", "new"), [(56, 60), (60, 56)])
 @pytest.mark.parametrize("first", [0, 1])
 def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first):

@@ -322,7 +322,9 @@ class Eligibility(Component):
         """Return whether a partner runs, and may have another configuration for an address."""
         if peer.is_unreachable:  # this node may have missed an edit while it was away
             return not self._standing.state.is_confirmed and peer.has_beacon(self._context.config.heartbeat_s, now)
-        may_differ = plan_differs(peer) or self._leases.plan.scope_at(address) is None
+        # A peer lists whole blocks, so the rest of a block that this node lists too proves nothing.
+        is_unknown = self._leases.plan.scope_at(address) is None and address not in self._context.served_addresses
+        may_differ = plan_differs(peer) or is_unknown
         return not peer.has_left and (peer.served is None or (peer.serves(address) and may_differ))
 
     def _was_left_in_vain(self, lease: Lease, now: float) -> bool:
@@ -330,7 +332,8 @@ class Eligibility(Component):
         last = self._decisions.latest(lease.chaddr)
         if last is None or last.reason != Refusal.PARTNER_DIFFERS.value or last.address != lease.address:
             return False
-        is_ending = now > lease.renewed_at + _T2_SHARE * lease.term_s  # before that, a packet may have been lost
+        granted_s = min(lease.term_s, lease.expires_at - lease.renewed_at)
+        is_ending = now > lease.renewed_at + _T2_SHARE * granted_s  # before that, a packet may have been lost
         return is_ending and lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
 
     def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:

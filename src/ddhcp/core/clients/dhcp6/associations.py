@@ -209,7 +209,8 @@ class Associations(Component):
         """Return whether only a running partner leases an address or prefix, as while a renumbering spreads."""
         slot = slot_of(named.address, named.length)
         running = [x for x in self._peers.partners.values() if not x.is_unreachable and not x.has_left]
-        return self._slots.run_at(slot) is None and any(peer.serves(slot) for peer in running)
+        is_unknown = self._slots.run_at(slot) is None and slot not in self._context.served_addresses
+        return is_unknown and any(peer.serves(slot) for peer in running)
 
     def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
         """Return the one address or prefix that an IA may keep of those that it names."""
