@@ -113,6 +113,15 @@ def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has
     assert not lan.duplicates
 
 
+def test_a_lease_time_that_both_have_raised_applies_after_a_crash(lan, a):
+    staying = lan.arrive(10)
+    for number in (0, 1):
+        set_lease_time(lan, number, 5 * LONG_S)
+    lan.run_for(5)
+    lan.kill(a)
+    assert lan.renew(staying) == {5 * LONG_S}
+
+
 def test_a_lease_time_lowered_by_option_51_shortens_no_wait(lan, a):
     lan.feed(1 - a, e.SetOption(c.OPT_LEASE_TIME, (LEAD_S // 2).to_bytes(4, "big")))
     staying = lan.arrive(10, at=1 - a)

@@ -131,9 +131,9 @@ class Partners(Component):
             is_behind = peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL
             if is_behind and peer.address not in self._peers.retired:
                 known_s = min(known_s, peer.known_term_s or NEVER)
-                # One that may still run goes by the term that it has stored, even if other subnets have longer ones.
+                # One that may still run waits for a stored lease by its term and by its own subnet's lease time.
                 if not self.is_stopped(peer) and (lease := self._leases.binding(address)) is not None:
-                    known_s = min(known_s, lease.term_s or NEVER)
+                    known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
         return known_s
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:

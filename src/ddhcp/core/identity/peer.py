@@ -10,6 +10,7 @@ from ipaddress import IPv6Address
 from ...primitives.identifiers import LOW_HALF, NO_ADDRESS, Address, NodeIdentity
 from ...swarm import AddressOrder
 from ..address_set import AddressSet
+from ..config import NEVER
 from ..pool import Pool
 
 MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers are evicted
@@ -70,6 +71,7 @@ class Peer:
     ``home``: its home prefix, if that differs from this node's.
     ``pool``, ``served``: the blocks of its subnets and the subnets with clients; None if unknown.
     ``differences``: how its subnets conflict with this node's.
+    ``shorter_lease_s``: the least of its subnets' lease times that are shorter than here.
     ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
     """
 
@@ -122,6 +124,7 @@ class Peer:
     served: AddressSet | None = None
     subnets_digest: bytes = b""
     differences: tuple[str, ...] = ()
+    shorter_lease_s: int = NEVER
     compared: tuple[int, int] = (0, 0)  # checksums of the two subnet lists that ``differences`` is about
     confirmed: AddressSet | None = None
 

@@ -23,7 +23,7 @@ from ..ipv6.prefix import Prefix
 from ..ipv6.slots import tag_of
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from .subnet_list import SubnetList, default_lease_differences, differences, summarise
+from .subnet_list import SubnetList, default_lease_differences, differences, shorter_lease_s, summarise
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
 MAX_RETRY_S: Final = 60.0
@@ -146,6 +146,7 @@ class SubnetExchange(Component):
         if theirs is not None:
             peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
             peer.differences = differences(self._own, theirs)
+            peer.shorter_lease_s = shorter_lease_s(self._own, theirs)
             before, peer.compared = peer.compared, (self._own.settings, theirs.settings)
             if peer.differences and peer.compared != before:
                 self._context.count("swarm.plans_differ")

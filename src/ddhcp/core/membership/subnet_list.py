@@ -12,6 +12,7 @@ from ...primitives.digests import blake2b
 from ...primitives.identifiers import LOW_HALF, Address
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
 from ..address_set import AddressSet, Span, merge_spans
+from ..config import NEVER
 from ..ipv6.slots import tag_of
 from ..policy import Network, Policy, finder
 from ..pool import FIRST_SLOT, dotted
@@ -147,6 +148,15 @@ def default_lease_differences(ours: SubnetList, theirs: SubnetList) -> tuple[str
         x for own, other in pairs if not (own.is_configured and other.is_configured) for x in _lease_time(own, other)
     ]
     return tuple(found[:MAX_DIFFERENCES])
+
+
+def shorter_lease_s(ours: SubnetList, theirs: SubnetList) -> int:
+    """Return the least of a peer's lease times that are shorter than this node's for the same subnet, else NEVER."""
+    if ours.digest == theirs.digest:
+        return NEVER
+    here = {_network(entry): entry.lease_time_s for entry in ours.entries}
+    shorter = [x.lease_time_s for x in theirs.entries if 0 < x.lease_time_s < here.get(_network(x), 0)]
+    return min(shorter, default=NEVER)
 
 
 def _lease_time(own: SubnetEntry, other: SubnetEntry) -> Iterator[str]:
