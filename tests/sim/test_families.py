@@ -187,6 +187,7 @@ REGRESSIONS = {
     "a server with another subnet refuses a client that accepts its partner's offer": ("edits", 8800001, {}),
     "a router whose elapsed time stays 0 ties up the last addresses": ("ipv6-edits", 8900041, {}),
     "each server leaves a prefix that both have removed to the other": ("ipv6-edits", 9200057, {}),
+    "a server dies while its partner joins a new block": ("readme", 9300000, {}),
 }
 
 

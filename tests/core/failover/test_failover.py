@@ -12,6 +12,7 @@ from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
 from ddhcp.core.config import NEVER
 from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ddhcp.core.policy import INFINITE_LEASE_S, Network, Policy, Reservation, Subnet
+from ddhcp.core.state.replica_sets import JOINING
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -627,6 +628,21 @@ def test_a_rebinding_client_that_names_its_dead_server_or_its_address_is_believe
     lan.client_sends(0, request, source=giaddr or address, destination=FIRST_SERVER if giaddr else c.BROADCAST_ADDRESS)
     lan.run_for(3)
     assert [(each.message.message_type, each.message.yiaddr) for each in lan.answers] == [(c.ACK, address)]
+
+
+def test_a_client_is_believed_if_its_server_died_while_the_survivor_was_joining_the_block():
+    lan = VirtualLan(pool=Pool(0x0A000000, 24, 32))
+
+    def is_joining():
+        return any(x.state == JOINING for stored in lan.disks[1].replica_sets.values() for x in stored.members)
+
+    lan.cut = lambda sender, receiver: is_joining()
+    while not is_joining():
+        assert lan.arrive(1, at=0)
+    clients = lan.arrive(40, at=0)
+    lan.kill(0)
+    lan.run_for(180)  # until its last beacon no longer counts
+    assert lan.renew(clients, at=1) == {LEAD_S}
 
 
 def test_a_duplicate_of_an_acknowledged_reboot_gets_no_nak_while_the_reservations_differ():

@@ -136,7 +136,9 @@ class Authority(Component):
         if not state.is_serving or self.is_held(index) or not self.may_believe(address):
             return False
         replicas, allocator = self._replica_sets.at(address), leases.allocator(address)
-        if not replicas.has_active(SELF):
+        # A partner claims a block, and dies while this node joins. No member is left that could tell more.
+        is_left_joining = replicas.members[SELF].lost_at is None and all(x.is_unreachable for x in replicas.peers)
+        if not replicas.has_active(SELF) and not is_left_joining:
             return False
         if holder is not None:
             return self.may_have_expired(holder, now) and self._may_be_superseded(holder, replicas, now)
