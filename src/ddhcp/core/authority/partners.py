@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
-from ..compat.capabilities import takes_handovers
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
 from ..records import StoredLease, StoredPeer
@@ -205,19 +204,20 @@ class Partners(Component):
 
     def on_handover(self, peer: Peer) -> None:
         """Count a partner as stopped."""
-        peer.has_handed_over = True
+        peer.has_handed_over, peer.idle_since = True, peer.stopped_at
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_restart(self, peer: Peer) -> None:
         """Allow for grants that a peer's former process has not told."""
-        peer.idle_since = math.inf
+        if not peer.has_handed_over:
+            peer.idle_since = math.inf
 
     def on_sync(self, peer: Peer, sequence: int, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
         peer.is_stopping, peer.known_term_s = is_stopping, self._context.configured_term_s
+        if peer.has_handed_over and sequence != peer.sequence + (0 if is_stopping else 1):
+            peer.idle_since = math.inf  # each start advances the sequence, so another process may have run
         if peer.has_handed_over and not is_stopping:
-            if sequence == peer.sequence + 1 and takes_handovers(peer):  # each start has advanced the sequence
-                peer.idle_since = peer.stopped_at
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
 
@@ -250,7 +250,7 @@ class Partners(Component):
         peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
-        peer.has_handed_over = False
+        peer.has_handed_over, peer.idle_since = False, math.inf
         self._context.internal_events.append(PeerChanged(peer))
 
     def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
