@@ -76,6 +76,8 @@ def test_a_longer_lease_time_applies_only_once_the_partner_has_answered(lan, a, 
     lan.run_for(5)
     if has_crashed:
         lan.stopped.add(a)  # which its partner has yet to notice
+    else:
+        set_lease_time(lan, a, 5 * LONG_S)
     set_lease_time(lan, 1 - a, 5 * LONG_S)
     lan.run_for(0.1)
     assert lan.renew(staying, at=1 - a) == {LONG_S if has_crashed else 5 * LONG_S}
@@ -94,17 +96,19 @@ def test_a_partner_is_not_expected_to_remember_a_lease_time_that_was_lowered(lan
 def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbeat(lan, a):
     staying = lan.arrive(1)
     lan.run_for(5)
-    lan.feed(a, e.SetOption(c.OPT_LEASE_TIME, (5 * LONG_S).to_bytes(4, "big")))
+    for number in (0, 1):
+        lan.feed(number, e.SetOption(c.OPT_LEASE_TIME, (5 * LONG_S).to_bytes(4, "big")))
     lan.run_for(0.1)
     assert lan.renew(staying, at=a) == {5 * LONG_S}
 
 
-def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a):
+@pytest.mark.parametrize("noticed_s", [0, 60])
+def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a, noticed_s):
     staying = lan.arrive(10, at=a)
     set_lease_time(lan, a, 5 * LONG_S)  # in the file of one server only
     lan.run_for(60)
     lan.partition()
-    lan.run_for(60)
+    lan.run_for(noticed_s)
     lan.renew(staying, at=a)
     lan.kill(a)
     lan.declare_down(a, at=1 - a)
@@ -125,12 +129,14 @@ def test_a_lease_time_that_both_have_raised_applies_after_a_crash(lan, a):
 def test_a_lease_time_lowered_by_option_51_shortens_no_wait(lan, a):
     lan.feed(1 - a, e.SetOption(c.OPT_LEASE_TIME, (LEAD_S // 2).to_bytes(4, "big")))
     staying = lan.arrive(10, at=1 - a)
+    lan.arrive(1, at=a)  # a stored lease shows that the partner knows the configured time
     lan.partition()
-    assert lan.renew(staying, at=a) == {LONG_S}  # before it notices the cut
+    lan.start(a)  # and forgets the partner's lease time
+    assert lan.renew(staying, at=a) == {LONG_S}
     lan.kill(a)
     lan.declare_down(a, at=1 - a)
     lan.run_for(2 * LEAD_S)
-    assert len(lan.arrive(SIZE, at=1 - a)) == SIZE - 10
+    assert len(lan.arrive(SIZE, at=1 - a)) == SIZE - 11
 
 
 def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partner_has_missed(lan, a):

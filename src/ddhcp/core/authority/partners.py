@@ -126,13 +126,14 @@ class Partners(Component):
         """Return the longest lease that all partners would wait for. They have not seen edits since they answered."""
         known_s = NEVER
         for peer in self._peers.partners.values():
+            if peer.address in self._peers.retired:
+                continue
             # A partner counts as normal for some seconds after its crash.
-            is_behind = peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL
-            if is_behind and peer.address not in self._peers.retired:
+            if peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL:
                 known_s = min(known_s, peer.known_term_s or NEVER)
-                # One that may still run waits for a stored lease by its term and by its own subnet's lease time.
-                if not self.is_stopped(peer) and (lease := self._leases.binding(address)) is not None:
-                    known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
+            # It waits for a stored lease by that lease's term, and by its own lease time for the subnet.
+            if peer.shorter_lease_s < NEVER and (lease := self._leases.binding(address)) is not None:
+                known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
         return known_s
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
