@@ -265,6 +265,23 @@ def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, cap
     assert (len(lan.arrive(RANGE_SIZE)) < RANGE_SIZE - 4 - 20) == is_stopped
 
 
+def test_peer_down_does_not_say_that_a_partner_was_heard_which_has_not_been_reached() -> None:
+    lan = pair()
+    lan.stop(0)
+    lan.stopped.add(1)
+    lan.restart(0)
+    lan.run_for(3)
+    with pytest.raises(RequestError, match="has not been reached yet"):
+        Host(lan, 0).ask("peer-down", node=PEER)
+
+
+def test_a_partner_is_down_when_the_announced_time_is_over() -> None:
+    lan = pair()
+    kill(lan)
+    lan.run_for(Host(lan, 0).ask("status")["redundancy"]["peers"][0]["ends_s"])
+    assert lan.phases(0) == ["partner-down"]
+
+
 def test_a_retired_peer_leaves_status_metrics_and_the_list_of_peers() -> None:
     lan = pair()
     with pytest.raises(RequestError, match="is up"):

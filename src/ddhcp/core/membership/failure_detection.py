@@ -253,7 +253,10 @@ class FailureDetector(Component):
             self._send_beacon(peer)
             # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
             forgotten_at = max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S
+            down_at = self.down_at(peer, context.longest_term_s)
             if context.absence.client_heard_at > forgotten_at:
                 self.forget(peer)
-            elif not peer.is_down and now >= self.down_at(peer, context.longest_term_s):
+            elif now < down_at:
+                self._check_at = min(self._check_at, down_at)
+            elif not peer.is_down:
                 self.declare_down(peer, now, "registry" if context.has_node_list else "timer")

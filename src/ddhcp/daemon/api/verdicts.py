@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from ...console.durations import duration
 from ...core import Node, dotted
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
+from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.reports import Absentee
@@ -54,10 +55,9 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> Answe
 def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: float) -> ReplicaPeerView:
     peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), absentees, now)
     if peer.state == "up":
-        raise RequestError(
-            f"{label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "
-            "`ddhcpctl status` shows it as unreachable", "conflict",
-        )  # fmt: skip
+        heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
+        why = "has not been reached yet;" if peer.phase == UNCONFIRMED else heard
+        raise RequestError(f"{label(peer)} {why} wait until `ddhcpctl status` shows it as unreachable", "conflict")
     if peer.is_running:
         link = "client" if peer.is_on_client_link else "server"
         raise RequestError(
