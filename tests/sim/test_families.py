@@ -188,6 +188,7 @@ REGRESSIONS = {
     "a router whose elapsed time stays 0 ties up the last addresses": ("ipv6-edits", 8900041, {}),
     "each server leaves a prefix that both have removed to the other": ("ipv6-edits", 9200057, {}),
     "a server dies while its partner joins a new block": ("readme", 9300000, {}),
+    "a declined address is reclaimed although it was leased beyond a cut": ("cuts", 9400007, {}),
 }
 
 

@@ -9,7 +9,7 @@ from test_suspend_resume import suspend_and_resume
 
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
-from support.virtual_lan import LEASE_S, VirtualLan
+from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
 
 
 def released_beyond_a_cut(servers=2):
@@ -313,3 +313,16 @@ def test_a_clean_stop_does_not_vouch_for_the_process_after_a_later_crash():
     lan.start(1)
     heal(lan)
     assert is_withheld(lan, client)
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_a_declined_address_is_not_reclaimed_if_the_partner_has_leased_it_since(returns):
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.partition()
+    lan.exchange(c.DECLINE, client, 0, options=[(50, lan.held[client]), (54, FIRST_SERVER)])
+    lan.run_for(20)
+    if returns:
+        assert lan.reboot([client], at=1) == {LEASE_S}
+    heal(lan)
+    assert len(lan.arrive(126)) == (125 if returns else 126)

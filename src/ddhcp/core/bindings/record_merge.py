@@ -14,7 +14,7 @@ from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..ipv6.binding import read_relay_field
-from ..state.blocks import TRANSIT_S
+from ..state.blocks import DRIFT, TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
@@ -36,6 +36,7 @@ from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
 
 _DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
+PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)
 
 
 def _expires_by_senders_grant(record: AddressRecord) -> bool:
@@ -56,6 +57,13 @@ def _has_agreed_too_soon(ours: Lease, record: AddressRecord, now: float) -> bool
         return False
     granted_at = now - record.granted_ago_ms / 1000
     return ours.released_at + 2 * TRANSIT_S < granted_at and now < granted_at + record.term_s
+
+
+def _was_accepted_later(ours: Lease, declined: AddressRecord, now: float) -> bool:
+    """Return whether a client got an address again, beyond a partition, after it had declined the sender's grant."""
+    granted_at = now - declined.granted_ago_ms / 1000 * (1 + DRIFT)
+    is_later = bool(declined.flags & _DATES_GRANT) and ours.renewed_at > granted_at + PAUSE_AFTER_DECLINE_S / 2
+    return is_later and belongs(ours, declined.identity, declined.chaddr)
 
 
 class RecordMerger(Component):
@@ -87,7 +95,7 @@ class RecordMerger(Component):
                 self._on_renewed(ours, record, sender, now)
             return True
         if order > 0:
-            if ours is not None and self._is_still_in_use(ours, record):
+            if ours is not None and self._is_still_in_use(ours, record, now):
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
                 return False
@@ -136,7 +144,7 @@ class RecordMerger(Component):
             return True
         return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
 
-    def _is_still_in_use(self, ours: Lease, record: AddressRecord) -> bool:
+    def _is_still_in_use(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a running lease outranks a newer record.
 
         An address is reused without this node's agreement only after it was declared down, or after two nodes claimed
@@ -144,8 +152,10 @@ class RecordMerger(Component):
         """
         if ours.state is not LEASED:
             return False
-        if record.state == wire.RECORD_DECLINED:  # the sender lacked the lease, and its probe found the client
-            return record.identity in (conflict_identity(ours.chaddr), conflict_identity(UNIDENTIFIED))
+        if record.state == wire.RECORD_DECLINED:
+            # The sender lacked the lease, and its probe found the client.
+            is_found = record.identity in (conflict_identity(ours.chaddr), conflict_identity(UNIDENTIFIED))
+            return is_found or _was_accepted_later(ours, record, now)
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
         is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
         is_same_client = belongs(ours, record.identity, record.chaddr)
