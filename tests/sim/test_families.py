@@ -189,6 +189,7 @@ REGRESSIONS = {
     "each server leaves a prefix that both have removed to the other": ("ipv6-edits", 9200057, {}),
     "a server dies while its partner joins a new block": ("readme", 9300000, {}),
     "a declined address is reclaimed although it was leased beyond a cut": ("cuts", 9400007, {}),
+    "a third member passes on a released lease that a suspension has prolonged": ("clocks", 9500015, {}),
 }
 
 

@@ -189,6 +189,22 @@ def test_a_server_that_was_suspended_does_not_undo_a_release(servers, renewed_fo
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.parametrize("at", [1, 2])
+def test_a_member_that_passes_on_a_suspended_servers_lease_does_not_undo_a_release(at):
+    lan = VirtualLan(3)
+    (client,) = lan.arrive(1, at=at)
+    lan.run_for(60)
+    lan.kill(0)
+
+    def release_and_wait():
+        lan.give_back(client, at=at)
+        lan.run_for(1.2 * LEASE_S)  # the lease expires at the third member
+
+    suspend_and_resume(lan, 0, meanwhile=release_and_wait)
+    lan.run_for(130)
+    assert lan.storing(lan.held[client]) == []
+
+
 @pytest.mark.parametrize("seed", range(40))
 def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_lease(seed):
     lan = VirtualLan(3, seed=seed, lease_time_s=300)

@@ -145,6 +145,13 @@ class ExpiryAgreement(Component):
         lease.released_at = lease.last_release()
         self._replica_sets.to_review[self._context.pool.index_of(lease.address)] = None
 
+    def doubt_release(self, lease: Lease, until: float) -> None:
+        """Tell the members of a release, but keep the address for as long as a lease that one of them stores."""
+        lease.doubted_at = lease.last_release()
+        self._leases.extend(lease, until)
+        self._publisher.save(lease.address)
+        self.on_release_missed(lease)
+
     def cancel(self, lease: Lease, now: float) -> None:
         """Withdraw a proposal to end a binding, and let the replica set members that agreed renew again."""
         lease.agreed_by = lease.released_at = None

@@ -183,6 +183,18 @@ class RecordMerger(Component):
             released_at -= self._context.absence.missed_since(released_at)
         return granted_at <= released_at
 
+    def _is_hearsay(self, ours: Lease, record: AddressRecord, now: float) -> bool:
+        """Return whether the sender only passes on a released lease, and the members that may have granted it run.
+
+        A suspension prolongs a lease, which looks like a later grant once a third member has copied it.
+        """
+        released_at, replicas = ours.last_release(), self._replica_sets.at(ours.address)
+        if released_at is None or ours.state is not KEPT or record.state != wire.RECORD_LEASED:
+            return False
+        released_at -= self._context.absence.missed_since(released_at)
+        has_not_granted = now - record.granted_ago_ms / 1000 < released_at
+        return has_not_granted and replicas.lost_at < released_at and not any(x.is_unreachable for x in replicas.peers)
+
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:
             return SELF
@@ -253,6 +265,9 @@ class RecordMerger(Component):
         # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
         if self._release_stands(lease, record, now):
             self._agreement.on_release_missed(lease)
+            return
+        if self._is_hearsay(lease, record, now):
+            self._agreement.doubt_release(lease, expires_at)
             return
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
