@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import importlib
 import inspect
+import shutil
 import sqlite3
 from collections.abc import Iterator
 from operator import attrgetter
@@ -21,6 +22,7 @@ from ddhcp.core import Node, Pool
 from ddhcp.core.policy import Policy
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.api.commands import Api, Host
+from ddhcp.daemon.api.registered_addresses import RegisteredAddresses
 from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
@@ -37,7 +39,7 @@ from support.dhcp6 import SUBNET
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
-RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748")
+RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748", "e2968623")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
@@ -220,6 +222,39 @@ def test_a_database_of_the_fourth_release_loads_completely(dump: str, own: int, 
         assert all(pool.has_block(x.index) for x in (*found.blocks, *found.claims, *found.replica_sets))
         assert all(len(x.members) == 2 for x in found.replica_sets)
         assert len(found.leases) == (PROMISES / "2b0f748" / dump).read_text().count('INSERT INTO "lease"')
+
+
+@pytest.mark.parametrize(("dump", "has_resigned"), [("store.sql", False), ("store-stopped.sql", True)])
+def test_a_database_of_the_fifth_release_loads_completely(dump: str, has_resigned: bool, tmp_path: Path) -> None:
+    """A keyed pair with wide slots, each kind of client key, and a release. It ended like the fourth release's."""
+    path = restore(f"e2968623/{dump}", tmp_path)
+    policy = Policy(subnets6=(SUBNET,))
+    pool = Pool(0x0A090000, 26, 32).including(policy.slot_spans())
+    for _ in ("migrate", "reopen"):
+        store = SqliteStore(path, pool)
+        contents = store.load()
+        store.close()
+        found = contents.start_event()
+        assert (found.node.has_resigned, [x.has_resigned for x in found.peers]) == (has_resigned, [not has_resigned])
+        used = [x for x in found.leases if x.state != "free"]
+        assert [(x.address, x.identity.hex(), x.state == "leased") for x in used[:4]] == [
+            (0x0A090003, "040102005e100002", True),
+            (0x0A090006, "040102005e100004", False),
+            (0x0A09001E, "00ff000000010003000102005e100003", True),
+            (0x0A09001F, "010102005e100001", True),
+        ]
+        assert [x.binding6.text for x in used[4:]] == ["2001:db8:1098:e300::/56", "2001:db8:1:0:6316:51d7:4a56:22a"]
+        assert all((x.binding6.address, x.binding6.length) == policy.slots.leased_at(x.address) for x in used[4:])
+        assert [len(x.members) for x in found.replica_sets] == [2] * 6
+        assert (len(found.leases), contents.skipped) == (75, 0)
+        assert [x.hostname for x in read_periods(path, HistoryQuery(0x0A090006))] == [b"visitor"]
+
+
+def test_the_file_of_registered_addresses_loads_completely(tmp_path: Path) -> None:
+    shutil.copy(PROMISES / "e2968623/store.registered", tmp_path)
+    (row,) = RegisteredAddresses(cast(Node, None), tmp_path / "store", pytest.fail, pytest.fail).load(0.0).rows
+    assert (row.binding6.text, row.binding6.duid) == ("2001:db8:1:0:a:b:c:d", b"\0\2phone-1")
+    assert (row.binding6.mac.hex(), row.hostname, row.granted_s) == ("020000000002", b"phone", 86400)
 
 
 def test_the_name_holders_file_loads_completely() -> None:

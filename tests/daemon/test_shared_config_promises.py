@@ -1,4 +1,4 @@
-"""The shared configuration stays compatible with releases f7edac8 and 2b0f748."""
+"""The shared configuration stays compatible with releases f7edac8, 2b0f748 and e2968623."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from test_shared_config import Cluster, unconfirmed
 from test_shared_reservations import PRINTER, restart
 
 from ddhcp.daemon.cluster import config_transfer
-from ddhcp.daemon.shared_config import change_log
+from ddhcp.daemon.shared_config import change_log, labels
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from support.shared_config import unstarted_manager
 
@@ -49,6 +49,14 @@ def test_a_released_file_with_appended_changes_opens_whole(tmp_path: Path) -> No
     assert effective.config.lease_time_s == 3 * 3600
     assert [each.address for each in effective.config.policy.reservations] == [0x0A000011]
     assert effective.shared.values["ipv6 reservation 02:00:5e:10:00:01"] == '{"address": "2001:db8:1::17"}'
+
+
+def test_a_released_file_with_labels_opens_whole(tmp_path: Path) -> None:
+    shutil.copy(RELEASED.parents[1] / "e2968623/store.config", tmp_path)
+    effective = unstarted_manager(store=tmp_path / "store").effective
+    assert labels.label_of(effective.shared, bytes.fromhex("02005e100001")) == "Living room TV"
+    reservation = json.loads(effective.shared.values["reservation 02:00:5e:10:00:11"])
+    assert (reservation["address"], reservation["name"]) == ("10.9.0.9", "Printer")
 
 
 def test_newer_records_are_stored_under_keys_that_the_release_keeps_and_ignores(tmp_path: Path) -> None:

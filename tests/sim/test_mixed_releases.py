@@ -110,7 +110,7 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["f7edac8", "2b0f748"], indirect=True)
+@pytest.mark.parametrize("release", ["f7edac8", "2b0f748", "e2968623"], indirect=True)
 @pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
 def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: str, share: float) -> None:
     """Replicas (I15) and status (I18) are checked between the releases as between current servers."""
