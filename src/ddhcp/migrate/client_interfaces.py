@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from ipaddress import IPv4Network, IPv6Network
 from typing import Generic, Protocol, TypeVar
@@ -33,8 +34,8 @@ class _Interfaces(Generic[S]):
     """
 
     def __init__(
-        self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: str, *, given: _Family[S],
-        here: list[str],
+        self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: Sequence[str], *,
+        given: _Family[S], here: list[str],
     ) -> None:  # fmt: skip
         self._model, self._host_network, self._here = model, host_network, here
         self._given: _Family[S] = given
@@ -42,7 +43,7 @@ class _Interfaces(Generic[S]):
         for subnet in given.subnets:
             self._members.setdefault(subnet.link, []).append(subnet)
         attached: dict[S, str] = {subnet: self._interface_of(subnet) for subnet in subnets}
-        self.interfaces = [] if not subnets else [wanted] if wanted else self._choose(attached)
+        self.interfaces = (list(dict.fromkeys(wanted)) or self._choose(attached)) if subnets else []
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
                 cause = "the subnet's interface is not in client-interfaces, so only relayed clients are served"
@@ -80,7 +81,9 @@ class _Interfaces(Generic[S]):
 class ClientInterfaces(_Interfaces[Subnet]):
     """The client interfaces and relay agents for DHCPv4."""
 
-    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: str) -> None:
+    def __init__(
+        self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: Sequence[str]
+    ) -> None:
         super().__init__(model, host_network, subnets, wanted, given=model, here=host_network.interfaces)
         self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
 
@@ -124,7 +127,9 @@ class ClientInterfaces(_Interfaces[Subnet]):
 class ClientInterfaces6(_Interfaces[Subnet6]):
     """The client interfaces and relay agents for DHCPv6."""
 
-    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet6], wanted: str) -> None:
+    def __init__(
+        self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet6], wanted: Sequence[str]
+    ) -> None:
         super().__init__(model, host_network, subnets, wanted, given=model.dhcp6, here=host_network.interfaces6)
 
     def subnet_settings(self, subnet: Subnet6, part: IPv6Network) -> Table:

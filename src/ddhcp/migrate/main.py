@@ -38,6 +38,7 @@ examples:
   ddhcp-import /etc/kea/kea-dhcp4.conf /var/lib/kea/kea-leases4.csv
   ddhcp-import /etc/dhcp/dhcpd.conf /var/lib/dhcp/dhcpd.leases
   ddhcp-import /etc/dhcp/dhcpd.conf /etc/dhcp/dhcpd6.conf   IPv4 and IPv6
+  ddhcp-import -c eth0 -c eth1 config.xml                   a firewall's backup
   ddhcp-import -n /etc/config/dhcp /etc/config/network      preview
   ddhcp-import -o /etc/ddhcp/lan.toml /var/lib/misc/dnsmasq.leases
                              only the leases, for an existing configuration
@@ -55,7 +56,7 @@ def build_parser() -> argparse.ArgumentParser:
         description="Convert the configuration of another DHCP server to a ddhcp.toml, report\n"
         "what differs, and import its leases into the lease store.\n"
         "Reads files of dnsmasq, Pi-hole, OpenWrt, Kea and ISC dhcpd, for DHCPv4 and\n"
-        "DHCPv6.",
+        "DHCPv6, and of pfSense, OPNsense, Windows Server and RouterOS, for DHCPv4.",
         epilog=_EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -66,7 +67,14 @@ def build_parser() -> argparse.ArgumentParser:
     )  # fmt: skip
     parser.add_argument("-f", "--force", action="store_true", help="overwrite an existing configuration")
     parser.add_argument("-n", "--dry-run", action="store_true", help="write nothing, print the configuration")
-    parser.add_argument("-c", "--client-interface", metavar="IFACE", default="", help="interface to serve clients on")
+    parser.add_argument(
+        "-c",
+        "--client-interface",
+        metavar="IFACE",
+        action="append",
+        default=[],
+        help="interface to serve clients on; repeatable",
+    )
     parser.add_argument(
         "-i", "--server-interface", metavar="IFACE", default="", help="interface to the other ddhcp nodes"
     )
@@ -131,7 +139,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
     has_settings = read_all(list(map(Path, given.files)), model, host_network, time.time())
     found = len(model.leases) + len(model.dhcp6.leases)
     overrides = Overrides(
-        given.client_interface,
+        tuple(filter(None, given.client_interface)),
         given.server_interface,
         given.network,
         _absolute_path(given.store),

@@ -35,7 +35,7 @@ _ALL_IPV4 = IPv4Network("0.0.0.0/0")
 class Overrides:
     """Command-line arguments of ``ddhcp-import`` that override the imported configuration. Empty values do not."""
 
-    client_interface: str = ""
+    client_interfaces: tuple[str, ...] = ()
     server_interface: str = ""
     network: IPv4Network | IPv6Network | None = None
     store: str = ""
@@ -55,8 +55,8 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
     subnets, subnets6 = select_subnets(model, overrides.network), ipv6.select_subnets(model, overrides.network)
     if not subnets and not subnets6:
         raise nothing_to_serve(model, overrides.network)
-    links = ClientInterfaces(model, host_network, subnets, overrides.client_interface)
-    links6 = ClientInterfaces6(model, host_network, subnets6, overrides.client_interface)
+    links = ClientInterfaces(model, host_network, subnets, overrides.client_interfaces)
+    links6 = ClientInterfaces6(model, host_network, subnets6, overrides.client_interfaces)
     try:
         global_settings, entries = _policy(model, subnets, subnets6, links, links6, overrides)
     except ValueError as error:
