@@ -9,13 +9,14 @@ from __future__ import annotations
 import logging
 import sys
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import authority_states
 import block_states
 
 from ddhcp.core.policy import OWN_OPTIONS6
+from ddhcp.daemon.api.findings import CHECK_FINDINGS, STATUS_FINDINGS, Finding
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
 from ddhcp.dhcp6 import options as options6
 from ddhcp.settings.render import abbreviate, example, option_table, reference
@@ -78,6 +79,16 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
     return f"| `{event.name}` | {meaning} | {fields} |"
 
 
+def finding_table(findings: Iterable[Finding]) -> str:
+    """Generate a table of findings for docs/metrics.md."""
+    rows = ["| name | severity | cause | cure |", "| --- | --- | --- | --- |"]
+    for each in findings:
+        name = f"[`{each.name}`]({each.page})" if each.page else f"`{each.name}`"
+        severity = f"{each.level}; failing if {each.failing_if}" if each.failing_if else each.level
+        rows.append(f"| {name} | {severity} | {each.cause} | {each.cure} |")
+    return "\n".join(rows) + "\n"
+
+
 def option_table6() -> str:
     """Generate the table of DHCPv6 option names for docs/options.md."""
     rows = ["| code | names | value |", "| --- | --- | --- |"]
@@ -91,6 +102,7 @@ def option_table6() -> str:
 def documents() -> dict[Path, str]:
     """Return the expected content of each generated file."""
     configuration = ROOT / "docs" / "configuration.md"
+    metrics = ROOT / "docs" / "metrics.md"
     options = ROOT / "docs" / "options.md"
     protocol = ROOT / "docs" / "protocol.md"
     two_servers = ROOT / "docs" / "how-to" / "two-servers.md"
@@ -103,6 +115,7 @@ def documents() -> dict[Path, str]:
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs" / "events.md": events(),
         configuration: replace_generated(configuration, reference()),
+        metrics: replace_generated(metrics, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
         options: replace_generated(options, option_table(), option_table6()),
     }
 

@@ -15,7 +15,7 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.daemon.api.health import PROBLEM_NAMES
+from ddhcp.daemon.api.findings import FINDINGS, STATUS_FINDINGS
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 
@@ -134,7 +134,7 @@ def test_an_event_that_an_alert_watches_is_counted_from_the_start() -> None:
 def test_every_queried_problem_exists() -> None:
     asked = re.findall(r'ddhcp_problem\{[^}]*name="([^"]+)"', "\n".join(expressions()))
     assert asked
-    assert set(asked) <= set(PROBLEM_NAMES)
+    assert set(asked) <= {each.name for each in STATUS_FINDINGS}
 
 
 def test_every_metric_is_documented_and_no_other() -> None:
@@ -145,4 +145,4 @@ def test_every_metric_is_documented_and_no_other() -> None:
 
 def test_every_problem_is_documented() -> None:
     text = DOCUMENT.read_text()
-    assert [name for name in PROBLEM_NAMES if f"`{name}`" not in text] == []
+    assert [name for name in FINDINGS if f"`{name}`" not in text] == []

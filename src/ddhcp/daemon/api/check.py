@@ -12,7 +12,8 @@ from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
 from ..runtime.deferred import Deferred
 from .arguments import Answer
-from .health import FAILING, MAX_NAMED, WARNING, Problem, listed, worst_level
+from .findings import FAILING, WARNING
+from .health import MAX_NAMED, Problem, finding, listed, worst_level
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name
 
@@ -93,7 +94,7 @@ class Check:
             found += _strangers(reports)  # otherwise the reply may be a peer's
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
-            found.append(Problem("not-checked", WARNING, text))
+            found.append(finding("not-checked", text))
         found.sort(key=lambda problem: problem.level != FAILING)
         return {
             "result": worst_level(found),
@@ -118,11 +119,11 @@ class Check:
     def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
         for peer, trial in trials.items():
             for each in trial.conflicts[:MAX_NAMED]:
-                yield Problem(
-                    "address-conflict", WARNING,
+                yield finding(
+                    "address-conflict",
                     f"{self._name(peer)} has the address {each.address} on {each.interface}, and so has the host "
                     f"{each.mac}. Give one of them another address.",
-                )  # fmt: skip
+                )
 
     def _resolvers_on_one_server(
         self, offered: list[Offered], reports: Reports, judged: Mapping[str, Judgement]
@@ -132,30 +133,30 @@ class Check:
             addresses = set(dated.report.identifiers)
             dependent = [x.network for x in offered if x.dns_servers and addresses.issuperset(x.dns_servers)]
             if networks := [network for network in dict.fromkeys(dependent) if network in shared]:
-                yield Problem(
-                    "dns-not-redundant", WARNING,
+                yield finding(
+                    "dns-not-redundant",
                     f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
                     f"no name while it is down. Name a second one {_WHERE_DNS}",
-                )  # fmt: skip
+                )
 
 
 def _lacking(offered: list[Offered]) -> Iterator[Problem]:
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
-        yield Problem(
-            "no-router", WARNING,
+        yield finding(
+            "no-router",
             f"Clients in {listed(networks)} get no router, so they reach no other network. Set `routers` in the "
             "[[subnet]], or `options.routers = []` there if it has none.",
-        )  # fmt: skip
+        )
     if stray := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.stray_routers)):
-        yield Problem(
-            "router-outside-subnet", WARNING,
+        yield finding(
+            "router-outside-subnet",
             f"Clients cannot reach a router outside their network: {listed(stray)}. Correct `routers`.",
-        )  # fmt: skip
+        )
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_dns)):
-        yield Problem(
-            "no-dns-server", WARNING,
+        yield finding(
+            "no-dns-server",
             f"Clients in {listed(networks)} get no DNS server. Name one: ddhcpctl config set dns-servers=ADDRESS",
-        )  # fmt: skip
+        )
 
 
 def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
@@ -164,11 +165,11 @@ def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
     silent = {each.address for each in asked} - {each.address for each in asked if each.has_answered}
     offered = [each for trial in trials.values() for each in trial.offered]
     if found := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.routers if x in silent)):
-        yield Problem(
-            "router-silent", WARNING,
+        yield finding(
+            "router-silent",
             f"No host answers ARP for the address of a router: {listed(found)}. Start that router, or correct "
             "`routers`.",
-        )  # fmt: skip
+        )
 
 
 def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
@@ -178,11 +179,11 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
     faults = {each.address: each.fault for each in asked if each.address not in working}
     for address, fault in list(faults.items())[:MAX_NAMED]:
         users = [x.network for trial in trials.values() for x in trial.offered if address in x.dns_servers]
-        yield Problem(
-            "dns-failing", WARNING,
+        yield finding(
+            "dns-failing",
             f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "
             f"name another {_WHERE_DNS}",
-        )  # fmt: skip
+        )
 
 
 def _strangers(reports: Reports) -> Iterator[Problem]:
@@ -195,8 +196,8 @@ def _strangers(reports: Reports) -> Iterator[Problem]:
         if not is_from(answer, ours)
     }
     for source, network in list(found.items())[:MAX_NAMED]:
-        yield Problem(
-            "other-dhcp-server", WARNING,
+        yield finding(
+            "other-dhcp-server",
             f"Another DHCP server answers the clients in {network}: {source}. Switch it off, or make it a partner if "
             "it runs ddhcp.",
-        )  # fmt: skip
+        )

@@ -50,8 +50,9 @@ from .client_list import ClientList
 from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
+from .findings import FAILING
 from .forms.commands import list_entries, set_entry
-from .health import FAILING, DaemonState, Problem, problems, worst_level
+from .health import DaemonState, Problem, problems, worst_level
 from .lease_list import LeaseList
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status

@@ -35,7 +35,7 @@ from .arguments import (
     int_argument,
     string_argument,
 )
-from .health import WARNING, Problem
+from .health import Problem, finding
 from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
 from .upload import Upload
@@ -316,7 +316,7 @@ class ConfigCommands:
         """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
         manager, found = self.manager, []
         if manager.save_error:
-            found.append(Problem("config-not-saved", WARNING, f"This node {manager.save_error}."))
+            found.append(finding("config-not-saved", f"This node {manager.save_error}."))
         hosts = {key: why for key, why in manager.inactive().items() if key.startswith(_HOSTS)}
         others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
         conflicts = {
@@ -331,7 +331,7 @@ class ConfigCommands:
             if reasons:
                 key = min(reasons)
                 message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
-                found.append(Problem(name, WARNING, message))
+                found.append(finding(name, message))
         return found
 
     # --- one subnet -----------------------------------------------------------------------------

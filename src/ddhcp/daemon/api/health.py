@@ -15,6 +15,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
+from .findings import FAILING, FINDINGS, WARNING
 from .rows import UNKNOWN, address_text
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
@@ -22,39 +23,32 @@ REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a pe
 MAX_NAMED = 4  # subnets, peers or clients in one message
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 
-PROBLEM_NAMES = (
-    "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "takeover-pending", "clients-unanswered",
-    "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
-    "policy-missing", "registry-away", "registry-degraded", "peers-unreachable",
-    "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
-    "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
-    "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
-    "clients-refused", "addresses-contested", "other-server", "routed-port-closed", "peer-unresolved", "rebuilding",
-    "unconfirmed", "peers-unanswered", "dhcp6-link-down", "no-router-advertisement", "routes-failing",
-    "multicast-filtered",
-    "subnet-unserved", "subnet-not-redundant", "own-address",
-    "interface-held-back", "http-file-ignored",
-)  # fmt: skip
-
-WARNING, FAILING = "warning", "failing"
-
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A failed health check. ``name`` is a stable identifier; ``text`` gives the cause and remedy.
+    """An occurrence of a finding. ``name`` is that of the catalogue; ``text`` gives the cause and remedy.
 
-    ``example`` names clients, so it is left out of the ``summary``, which is shown without a token.
+    ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
+    servers, interfaces or subnets concerned; alerts follow each separately.
     """
 
     name: str
     level: str
     text: str
     example: str = ""
+    subjects: tuple[str, ...] = ()
 
     def as_json(self) -> dict[str, object]:
         """Return the health problem in the API's format."""
         text = f"{self.text} {self.example}".rstrip()
         return {"name": self.name, "level": self.level, "text": text, "summary": self.text}
+
+
+def finding(
+    name: str, text: str, example: str = "", *, is_failing: bool = False, subjects: Iterable[str] = ()
+) -> Problem:
+    """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies."""
+    return Problem(name, FAILING if is_failing else FINDINGS[name].level, text, example, tuple(subjects))
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,93 +137,95 @@ def problems(
 def _links(daemon: DaemonState) -> Iterable[Problem]:
     if not daemon.server_link_up:
         why = daemon.server_link_error or "check `ip link` and its IPv6 address"
-        yield Problem(
-            "server-link-down", FAILING,
+        yield finding(
+            "server-link-down",
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
-        )  # fmt: skip
+        )
     if daemon.unheard_groups:
         groups = " and ".join(str(IPv6Address(group)) for group in daemon.unheard_groups)
-        yield Problem(
-            "multicast-filtered", WARNING,
+        yield finding(
+            "multicast-filtered",
             f"The peers' multicasts to {groups} do not arrive on {daemon.server_interface}, although their unicasts "
             "do. Claims may go unheard, and starting nodes may wait for minutes. On all nodes, let UDP port 1234 to "
             "ff02::1234 and ff02::1235 pass the firewall and the bridge's filters.",
-        )  # fmt: skip
-    if daemon.routed_port_error:
-        yield Problem(
-            "routed-port-closed", FAILING, f"The servers of swarm.peers are out of reach: {daemon.routed_port_error}."
         )
+    if daemon.routed_port_error:
+        yield finding("routed-port-closed", f"The servers of swarm.peers are out of reach: {daemon.routed_port_error}.")
     if daemon.peers_unresolved:
-        yield Problem(
-            "peer-unresolved", WARNING,
+        yield finding(
+            "peer-unresolved",
             f"Names in swarm.peers cannot be resolved: {listed(daemon.peers_unresolved)}. Earlier answers stay in use. "
             "Check the spelling and the name server, or give IP addresses.",
-        )  # fmt: skip
+        )
     is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
         lack, advice = "is missing, down, or has no IPv4 address, so its clients get no replies", ""
         if name in daemon.dhcp6.up:
             lack = "is not ready for IPv4, so its clients get no DHCPv4 replies"
             advice = " For DHCPv6 alone, list it in ipv6-only-interfaces."
-        yield Problem(
+        yield finding(
             "client-link-down",
-            WARNING if is_any_up else FAILING,
             f"The client interface {name} {lack}. Check `ip address show {name}`.{advice}",
+            is_failing=not is_any_up,
+            subjects=[name],
         )
     for name, servers in list(daemon.held_back.items())[:MAX_NAMED]:
-        yield Problem(
-            "interface-held-back", WARNING,
+        yield finding(
+            "interface-held-back",
             f"This node does not serve {name}, because another DHCP server answers there: {listed(servers)}. Service "
             f"begins once that server is switched off. To serve beside it, add {name} to client-interfaces.",
-        )  # fmt: skip
+            subjects=[name],
+        )
     if daemon.clients_without_policy:
-        yield Problem(
-            "policy-missing", WARNING if is_any_up else FAILING,
+        yield finding(
+            "policy-missing",
             f"Nobody is served on {', '.join(daemon.clients_without_policy)}: this node has no subnet for that network "
             "yet (swarm.wait-for-policy). For DHCPv6 alone on an interface with IPv4, set ipv6-only-interfaces. The "
             "node gets the shared configuration from any peer with the same key. If no peer has that subnet, add it or "
             "restore a backup: ddhcpctl config apply FILE",
-        )  # fmt: skip
+            is_failing=not is_any_up,
+        )
 
 
 def _dhcp6(status: Dhcp6Status) -> Iterable[Problem]:
     for name, why in status.down.items():
-        yield Problem("dhcp6-link-down", WARNING if status.up else FAILING, f"DHCPv6 is not served on {name}: {why}.")
+        yield finding(
+            "dhcp6-link-down", f"DHCPv6 is not served on {name}: {why}.", is_failing=not status.up, subjects=[name]
+        )
     for name, why in status.unadvertised.items():
-        yield Problem(
-            "no-router-advertisement", WARNING,
+        yield finding(
+            "no-router-advertisement",
             f"Hosts on {name} will not ask for DHCPv6: {why}. Set the M flag on that link's router (radvd: "
             "AdvManagedFlag on).",
-        )  # fmt: skip
-    if status.route_error:
-        yield Problem(
-            "routes-failing", WARNING, f"Routes to delegated prefixes are out of step ({status.route_error})."
+            subjects=[name],
         )
+    if status.route_error:
+        yield finding("routes-failing", f"Routes to delegated prefixes are out of step ({status.route_error}).")
 
 
 def _store(daemon: DaemonState) -> Iterable[Problem]:
     if daemon.is_broken:
-        yield Problem(
-            "rebuilding", FAILING,
+        yield finding(
+            "rebuilding",
             "After an internal error this node serves nobody until it has read its lease store again. If that lasts, "
             "check the disk; the log has the cause.",
-        )  # fmt: skip
+        )
     if daemon.store_error is not None:
-        yield Problem(
-            "store-failing", FAILING,
+        yield finding(
+            "store-failing",
             f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this node. "
             "Check for a full or failing disk; writes are retried automatically.",
-        )  # fmt: skip
+        )
 
 
 def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Problem]:
     if daemon.was_store_corrupt and daemon.uptime_s < REPLACED_WITHIN_S and not any(peer.is_ours for peer in peers):
-        yield Problem(
-            "store-replaced", WARNING,
+        yield finding(
+            "store-replaced",
             "The lease store was corrupt at startup, and no peer has restored its leases. Only conflict detection "
             "keeps leased addresses from being assigned again. Start this node's partner, if it has one.",
-        )  # fmt: skip
+        )
 
 
 def _registry(registry: RegistryView | None) -> Iterable[Problem]:
@@ -237,32 +233,31 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
         return
     if registry.problem:
         left = f"for another {duration(registry.left_s)} at most" if registry.left_s else "no more"
-        yield Problem(
-            "registry-away", WARNING if registry.left_s else FAILING,
+        yield finding(
+            "registry-away",
             f"etcd is unavailable ({registry.problem}). This node leases from its own blocks {left}, and claims no "
             "others.",
-        )  # fmt: skip
-    elif registry.warning:
-        yield Problem(
-            "registry-degraded", WARNING, f"etcd: {registry.warning}. This node's existing claims stay valid."
+            is_failing=not registry.left_s,
         )
+    elif registry.warning:
+        yield finding("registry-degraded", f"etcd: {registry.warning}. This node's existing claims stay valid.")
     if registry.unreachable:
         names = listed([str(address_text(address)) for address in registry.unreachable])
-        yield Problem(
-            "peers-unreachable", WARNING,
+        yield finding(
+            "peers-unreachable",
             f"No message has arrived from {len(registry.unreachable)} of {counted(registry.nodes, 'other node')} in "
             f"etcd ({names}). Their address or this node's may be unreachable: check registry.address, the routes, "
             "the key and UDP ports 1234 and 1235 on both sides.",
-        )  # fmt: skip
+        )
 
 
 def _waiting(totals: Totals) -> Iterable[Problem]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
-        yield Problem(
-            "clients-waiting", WARNING,
+        yield finding(
+            "clients-waiting",
             f"{counted(totals.clients_waiting, 'client waits', 'clients wait')} for an address, and no block is left "
             "to claim. `ddhcpctl subnets` shows which ranges are full.",
-        )  # fmt: skip
+        )
 
 
 def _peers(
@@ -277,13 +272,13 @@ def _peers(
     limit_s = SILENT_AFTER * node.block_timeout_s
     heard = [peer for peer in peers if peer.heard_ago_s <= limit_s or (peer.is_ours and peer.state == "up")]
     if not heard and others:
-        yield Problem(
-            "other-swarm", WARNING,
+        yield finding(
+            "other-swarm",
             f"The only nodes on {daemon.server_interface} belong to another swarm: they have "
             f"{' and '.join(others[:3])}, this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in "
             f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
             "older nodes, the same network (-N).",
-        )  # fmt: skip
+        )
     elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
         remedy = (
             "Start the server that is off, or add one."
@@ -292,11 +287,11 @@ def _peers(
             "all nodes use the same link, key and block size (-b). Servers in other networks need swarm.peers and UDP "
             "port 1236 (swarm.routed-port)."
         )
-        yield Problem(
-            "no-peers", WARNING,
+        yield finding(
+            "no-peers",
             f"No other node was seen on {daemon.server_interface} for at least "
             f"{duration(SILENT_AFTER * node.block_timeout_s)}. {remedy}",
-        )  # fmt: skip
+        )
     peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:
@@ -304,53 +299,54 @@ def _peers(
     for node_id, owners in addresses.items():
         if len(owners) > 1:
             names = ", ".join(peer_names.get(owner) or str(address_text(owner)) for owner in sorted(owners)[:4])
-            yield Problem(
-                "equal-node-ids", WARNING,
+            yield finding(
+                "equal-node-ids",
                 f"Nodes {names} have the same node ID, {node_id.hex()}. Some classic builds never set their ID, so "
                 "two of them may own the same block. Upgrade them.",
-            )  # fmt: skip
+            )
 
 
 def _disputes(recent: RecentEvents) -> Iterable[Problem]:
     lost = recent.count_since("block-lost", time.time() - DISPUTED_WITHIN_S)
     if lost:
-        yield Problem(
-            "disputes", WARNING,
+        yield finding(
+            "disputes",
             f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this node lost {counted(lost, 'block')} to a "
             "conflicting claim. This is expected once after a partition heals; if it recurs, check the server link.",
-        )  # fmt: skip
+        )
 
 
 def _hooks(daemon: DaemonState) -> Iterable[Problem]:
     if daemon.hook_error is not None:
-        yield Problem("hook-failing", WARNING, f"The hook command cannot be run: {daemon.hook_error}.")
+        yield finding("hook-failing", f"The hook command cannot be run: {daemon.hook_error}.")
     if daemon.hooks_dropped:
-        yield Problem(
-            "hooks-dropped", WARNING,
+        yield finding(
+            "hooks-dropped",
             f"{daemon.hooks_dropped} calls of the hook command were dropped since the start, some recently, because "
             "it is too slow. Make it return at once and work in the background.",
-        )  # fmt: skip
+        )
 
 
 def _http(daemon: DaemonState) -> Iterable[Problem]:
     for error in daemon.http_file_errors:
-        yield Problem(
-            "http-file-ignored", WARNING,
+        yield finding(
+            "http-file-ignored",
             "A token or certificate file is unusable, so its earlier content stays in force, and removed tokens still "
-            "work.", f"Cause: {error}",
-        )  # fmt: skip
+            "work.",
+            f"Cause: {error}",
+        )
 
 
 def _names(daemon: DaemonState) -> Iterable[Problem]:
     if daemon.ddns_error is not None:
-        yield Problem(
-            "ddns-failing", WARNING,
+        yield finding(
+            "ddns-failing",
             f"DNS updates fail: {daemon.ddns_error}. Backlog: {counted(daemon.ddns_backlog, 'name')}, retried "
             "automatically.",
-        )  # fmt: skip
+        )
     if daemon.names_error is not None:
-        yield Problem(
-            "names-failing", WARNING,
+        yield finding(
+            "names-failing",
             f"The hosts file cannot be written ({daemon.names_error}), so name servers read stale names. "
             "Let the daemon's user write there. Its systemd unit allows that in /run/ddhcp/names.",
-        )  # fmt: skip
+        )

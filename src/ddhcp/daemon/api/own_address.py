@@ -9,7 +9,7 @@ from itertools import islice
 from ...core import Node
 from ...primitives.identifiers import Address
 from ..links.own_addresses import OwnAddress
-from .health import MAX_NAMED, WARNING, Problem
+from .health import MAX_NAMED, Problem, finding
 
 
 def own_address_problems(node: Node, addresses: Sequence[OwnAddress]) -> Iterator[Problem]:
@@ -19,7 +19,7 @@ def own_address_problems(node: Node, addresses: Sequence[OwnAddress]) -> Iterato
         if network := _subnet_of(node, each):
             by_subnet.setdefault(network, []).append(each)
     texts = (text for network, own in by_subnet.items() for text in _faults(node, network, own))
-    return (Problem("own-address", WARNING, text) for text in islice(texts, MAX_NAMED))
+    return (finding("own-address", text) for text in islice(texts, MAX_NAMED))
 
 
 def _subnet_of(node: Node, own: OwnAddress) -> str:

@@ -12,7 +12,7 @@ from ...core.authority.standing import DEMOTED
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
-from .health import WARNING, Problem, listed
+from .health import Problem, finding, listed
 from .rows import address_text
 
 _MEANINGS = {
@@ -154,54 +154,54 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         remedy = f"Bring back {labels(missing)}, or {otherwise}." if missing else "See `ddhcpctl peers`."
         has_copies = len(missing) < len(view.peers)
         where = "on fewer servers than intended" if has_copies else "on this server only"
-        yield Problem(
-            "leases-unreplicated", WARNING, f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}"
-        )
+        yield finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
     if view.takeover_s > 0:
         needed = takeover_needs(view)
-        yield Problem(
-            "takeover-pending", WARNING,
+        yield finding(
+            "takeover-pending",
             f"The free addresses of a peer that is down become usable in {_time(view.takeover_s)}, when any lease that "
             "it did not replicate has expired."
             + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
-        )  # fmt: skip
+        )
     if view.recovering_s > 0:
-        yield Problem(
-            "recovering", WARNING,
+        yield finding(
+            "recovering",
             "This node may lack lease records: a server was declared down, or its store was lost or rolled back. It "
             f"renews leases, and allocates from the affected blocks again in {_time(view.recovering_s)}.",
-        )  # fmt: skip
+        )
     if view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
-        yield Problem(
-            "peers-unanswered", WARNING,
+        yield finding(
+            "peers-unanswered",
             f"No answer from {named} (swarm.peers). Check that ddhcp runs there with the same key and prefix, the "
             "route, and that the firewalls pass swarm.routed-port (UDP).",
-        )  # fmt: skip
+        )
 
 
 def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
-        yield Problem(
-            "peer-partitioned", WARNING,
+        yield finding(
+            "peer-partitioned",
             f"Running, but not replicating: {labels(cut_off)}. The server link is broken, at least in one direction: "
             "check the cable, the key and the firewall (UDP 1234 and 1235 over IPv6, or swarm.routed-port)."
             f"{_DEMOTED if view.standing == DEMOTED.name else ''}",
-        )  # fmt: skip
+            subjects=map(label, cut_off),
+        )
     silent = [peer for peer in unreachable if not peer.is_running]
     if view.unconfirmed_s > 0:
-        yield Problem(
-            "unconfirmed", WARNING,
+        yield finding(
+            "unconfirmed",
             "This node is back from an absence in which a partner may have taken over. It renews leases, and serves "
             f"new clients when it hears its partners, or in {_time(view.unconfirmed_s)}.",
-        )  # fmt: skip
+        )
     if silent:
         first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
-        yield Problem(
-            "peer-missing", WARNING,
+        yield finding(
+            "peer-missing",
             f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {_outlook(first, view)}",
-        )  # fmt: skip
+            subjects=map(label, silent),
+        )
 
 
 def _has_running_partner(view: RedundancyView) -> bool:

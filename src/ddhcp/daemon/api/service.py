@@ -11,7 +11,7 @@ from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
-from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
+from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, wait_s
 from .rows import mac_text
 from .subnets import Usage
@@ -49,11 +49,12 @@ def service_problems(
     if (found := view.unanswered) is not None:
         what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
         cause, is_failing = _silence(found, [each for each in usage if each.is_served and each.size], redundancy)
-        yield Problem(
-            "clients-unanswered", FAILING if is_failing else WARNING,
+        yield finding(
+            "clients-unanswered",
             f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
             _example(node, found),
-        )  # fmt: skip
+            is_failing=is_failing,
+        )
     if view.refused is not None:
         yield _refused(node, view.refused, ipv6=ipv6)
     if view.contested:
@@ -100,12 +101,13 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
 def _refused(node: Node, found: Unserved, *, ipv6: bool) -> Problem:
     what, who = ("refusals of", "DHCPv6 client") if ipv6 else ("NAKs to", "client")
     cause = _REFUSALS.get(found.reason, "the address is not available")
-    return Problem(
-        "clients-refused", FAILING if found.is_failing else WARNING,
+    return finding(
+        "clients-refused",
         f"Repeated {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}. Check the "
         "ranges, classes and reservations on all servers; restart a client that insists on a wrong address.",
         _example(node, found),
-    )  # fmt: skip
+        is_failing=found.is_failing,
+    )
 
 
 def _example(node: Node, found: Unserved) -> str:
@@ -126,9 +128,9 @@ def _address(node: Node, address: Address) -> str:
 def _contested(node: Node, found: Sequence[ContestedAddress]) -> Problem:
     clients = [f"{_client(node, x.chaddr) or 'a client'} ({_address(node, x.address)})" for x in found[:MAX_NAMED]]
     left = duration(math.ceil(max(each.left_s for each in found)))
-    return Problem(
-        "addresses-contested", WARNING,
+    return finding(
+        "addresses-contested",
         f"{counted(len(found), 'address has', 'addresses have')} two clients, leased by servers that were not in "
         f"contact. One of each pair gets another address when it renews, within {left}, or when it is reconnected.",
         f"Reconnect {listed(clients, len(found))}.",
-    )  # fmt: skip
+    )

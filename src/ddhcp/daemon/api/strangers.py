@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ...core import Node, dotted
 from ...core.membership.strangers import StrangerView
-from .health import MAX_NAMED, WARNING, Problem
+from .health import MAX_NAMED, Problem, finding
 
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
@@ -31,7 +31,7 @@ _CAUSES = {
 def stranger_problems(node: Node, now: float) -> Iterator[Problem]:
     """Yield one problem for each of the first few strangers."""
     for stranger in node.service.strangers(now)[:MAX_NAMED]:
-        yield Problem("other-server", WARNING, _text(stranger))
+        yield finding("other-server", _text(stranger))
 
 
 def _text(stranger: StrangerView) -> str:

@@ -19,7 +19,7 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Settings, dhcp
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
-from .health import MAX_NAMED, WARNING, Problem, counted, listed
+from .health import MAX_NAMED, Problem, counted, finding, listed
 from .subnets import node_name
 
 EVIDENCE_LASTS_S: Final = 86400.0
@@ -300,6 +300,6 @@ def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]
         by_cause.setdefault(each.text, []).append(each.subnet.network)
     groups = list(by_cause.items())
     for text, networks in groups[:MAX_NAMED]:
-        yield Problem(name, WARNING, f"{lead} {listed(networks)}. {text}")
-    if more := sum(len(networks) for _, networks in groups[MAX_NAMED:]):
-        yield Problem(name, WARNING, f"{lead} {counted(more, 'further subnet')}. See `ddhcpctl subnets`.")
+        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks)
+    if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
+        yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

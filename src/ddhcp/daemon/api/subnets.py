@@ -9,7 +9,7 @@ from ...core.inspection.subnets import SubnetUsage
 from ...core.inspection.subnets6 import PoolUsage
 from ...core.pool import dotted
 from ...primitives.identifiers import NodeIdentity
-from .health import FAILING, MAX_NAMED, WARNING, Problem
+from .health import MAX_NAMED, Problem, finding
 from .rows import address_text
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
@@ -59,14 +59,16 @@ def exhaustion(usage: Usage, *, ipv6: bool = False) -> Iterator[Problem]:
     one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
     served = [each for each in usage if each.is_served and each.size]
     if full := [each for each in served if not each.free]:
-        yield Problem(
-            "pool-full", FAILING if len(full) == len(served) else WARNING,
+        yield finding(
+            "pool-full",
             f"No {one} is free in {_listed(full)}, so new clients there get none. Enlarge the range or shorten the "
             "leases.",
-        )  # fmt: skip
+            is_failing=len(full) == len(served),
+            subjects=(str(each.network) for each in full),
+        )
     if short := [each for each in served if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
         text = f"Few {several} are free in {_listed(short)}. Enlarge the range or shorten the leases."
-        yield Problem("pool-nearly-full", WARNING, text)
+        yield finding("pool-nearly-full", text, subjects=(str(each.network) for each in short))
 
 
 def _listed(usage: Usage) -> str:
@@ -77,10 +79,10 @@ def _listed(usage: Usage) -> str:
 def _unserved(node: Node) -> Iterator[Problem]:
     names = node.subnets.unserved_links()
     if names and not node.config.policy.has_relays:
-        yield Problem(
-            "interface-unserved", WARNING,
+        yield finding(
+            "interface-unserved",
             f"Clients on {', '.join(names)} get no address, because no subnet is there. Add a [[subnet]] or a --range.",
-        )  # fmt: skip
+        )
 
 
 def _relays(node: Node, now: float) -> Iterator[Problem]:
@@ -89,7 +91,7 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
         subnet = f"the [[subnet]] {network}" if is_configured else "a [[subnet]] for its clients"
         advice = _RELAY_ADVICE[reason].format(relay=relay, link=link, subnet=subnet)
-        yield Problem("relay-dropped", WARNING, f"Messages from relay {relay} on {link} are dropped: {advice}.")
+        yield finding("relay-dropped", f"Messages from relay {relay} on {link} are dropped: {advice}.")
 
 
 def _differences(node: Node, now: float) -> Iterator[Problem]:
@@ -99,7 +101,7 @@ def _differences(node: Node, now: float) -> Iterator[Problem]:
     absent = {peer.address for peer in node.inspect.known_peers(now) if peer.state != "up"}  # updated on return
     for address, found in [each for each in differences.items() if each[0] not in absent][:MAX_NAMED]:
         text = f"Node {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
-        yield Problem("plans-differ", WARNING, text)
+        yield finding("plans-differ", text)
 
 
 def node_name(node: Node, address: NodeIdentity) -> str:

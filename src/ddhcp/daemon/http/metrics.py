@@ -12,7 +12,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from ...primitives.histogram import Histogram
-from ..api.health import FAILING, PROBLEM_NAMES
+from ..api.findings import FAILING, STATUS_FINDINGS
 from ..api.redundancy import PHASES
 from ..api.subnet_redundancy import UNUSED
 
@@ -177,7 +177,10 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", is_failing)
     found = {problem["name"] for problem in status["problems"]}
     yield _gauges(
-        "ddhcp_problem", "Whether a health problem is present", "name", {name: name in found for name in PROBLEM_NAMES}
+        "ddhcp_problem",
+        "Whether a health problem is present",
+        "name",
+        {each.name: each.name in found for each in STATUS_FINDINGS},
     )
 
 

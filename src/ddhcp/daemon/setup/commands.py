@@ -24,7 +24,7 @@ from ...ctl.daemon_client import Object
 from ...settings import Settings, combine, load, names, parse, schema
 from ...settings.listen_address import ANY, ListenAddress
 from ...settings.value_types import toml
-from ..api.health import FAILING
+from ..api.findings import FAILING
 from ..api.subnet_redundancy import UNREADY
 from ..http.service import require_libraries
 from ..links.interfaces import get_interface, interface_with_address

@@ -10,7 +10,8 @@ from ...ctl.daemon_client import Object
 from ...ctl.formatting import safe
 from ...settings import Settings, names, schema
 from ...settings.listen_address import ListenAddress, parse_listen
-from ..api.health import FAILING, counted, listed
+from ..api.findings import FAILING
+from ..api.health import counted, listed
 from ..api.subnet_redundancy import REDUNDANT
 from ..process.start_notes import dashboard_url
 from ..process.swarm_keys import signing_secret

@@ -9,7 +9,7 @@ from ....core import Node
 from ....core.ipv6.prefix import BITS
 from ....core.views import RedundancyView, SlotTotals
 from ...logs.recent import RecentEvents
-from ..health import MAX_NAMED, WARNING, Problem, listed
+from ..health import MAX_NAMED, Problem, finding, listed
 from ..service import service_problems
 from ..subnets import exhaustion
 from .subnets import usage_fields
@@ -45,26 +45,26 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Pr
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
     places = {(each.get("relay"), str(each["link"])): None for each in ignored if each["reason"] == "no-subnet"}
     for relay, link in [place for place in places if place[0]][-MAX_NAMED:]:
-        yield Problem(
-            "relay-dropped", WARNING,
+        yield finding(
+            "relay-dropped",
             f"DHCPv6 messages from relay {relay} on {link} are dropped: no subnet contains that address, or `relays` "
             f'lists only others. Add a [[subnet]] for its clients, or relays = ["{relay}"] to theirs.',
-        )  # fmt: skip
+        )
     astray = {(each["relay"], each["link"]): None for each in ignored if each["reason"] == "relay-elsewhere"}
     for address, name in list(astray)[-MAX_NAMED:]:
-        yield Problem(
-            "relay-dropped", WARNING,
+        yield finding(
+            "relay-dropped",
             f"DHCPv6 messages from relay {address} on {name} are dropped: the route to it uses another interface. If "
             f'it is your relay, correct the route or set dhcp.relay-interfaces = ["{name}"].',
-        )  # fmt: skip
+        )
     links = [link for relay, link in places if not relay]
     views = node.subnets.ipv6.views(now) if links else []
     # Hosts also ask on links that are meant to have no DHCPv6, so it takes a subnet that nobody serves.
     idle = [str(view.subnet.network) for view in views if not view.servers]
     links = [link for link in links if not any(link in view.interfaces for view in views)]
     if idle and links:
-        yield Problem(
-            "interface-unserved", WARNING,
+        yield finding(
+            "interface-unserved",
             f"DHCPv6 clients on {listed(links)} get no reply, and no interface is in {listed(idle)}. If that is their "
             f'subnet, give this node an address in it, or set interface = "{links[0]}" in its [[subnet]].',
-        )  # fmt: skip
+        )

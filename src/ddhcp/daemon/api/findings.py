@@ -1,0 +1,421 @@
+"""The catalogue of findings: all that the status and ``check`` can report, with severity, cause and cure.
+
+Names are a stable interface: add to them, never change them. Metrics and alerts follow this list, and the tables in
+docs/metrics.md are generated from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+WARNING: Final = "warning"
+FAILING: Final = "failing"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """The definition of a finding. :func:`.health.finding` reports an occurrence, with its particulars."""
+
+    name: str
+    title: str
+    cause: str
+    cure: str
+    level: str = WARNING
+    failing_if: str = ""  # when an occurrence is failing although ``level`` is not
+    follows: tuple[str, ...] = ()  # findings that explain this one, which then needs no message of its own
+    is_wait: bool = False  # it ends by itself, so it needs no message
+    page: str = ""  # where the manual says more
+
+
+_LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down")
+
+STATUS_FINDINGS: Final = (
+    # --- partners and other servers
+    Finding(
+        "peer-missing",
+        "Server unreachable",
+        "A partner or replica is unreachable.",
+        "Start that server, or run `ddhcpctl retire` if it will stay off.",
+        page="how-to/two-servers.md#when-a-server-stays-down",
+    ),
+    Finding(
+        "peer-partitioned",
+        "Partner cut off",
+        "A partner runs on the client network, but does not replicate leases.",
+        "Check the cable, key and firewall of the server link.",
+    ),
+    Finding(
+        "leases-unreplicated",
+        "Leases not replicated",
+        "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
+        "Bring back the missing server, or add one.",
+        follows=_LOST_CONTACT,
+    ),
+    Finding(
+        "no-peers",
+        "No other server",
+        "No other server has been seen for three times `claiming.block-timeout`.",
+        "Add a server, or check the link, key and firewalls.",
+        follows=_LOST_CONTACT,
+        page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
+    ),
+    Finding(
+        "peers-unanswered",
+        "Listed servers silent",
+        "None of the servers in `swarm.peers` has answered.",
+        "Check their key, the route and the firewalls.",
+        follows=_LOST_CONTACT,
+    ),
+    Finding(
+        "peer-unresolved",
+        "Server name not resolved",
+        "A host name in `swarm.peers` cannot be resolved; its last addresses stay in use.",
+        "Correct the name, or give an IP address.",
+    ),
+    Finding(
+        "server-link-down",
+        "Server interface down",
+        "The server interface is down or unusable.",
+        "Check the interface and its IPv6 link-local address.",
+        level=FAILING,
+    ),
+    Finding(
+        "routed-port-closed",
+        "Routed port closed",
+        "`swarm.peers` is set, but `swarm.routed-port` cannot be opened.",
+        "Free the port, or choose another on all servers.",
+        level=FAILING,
+    ),
+    Finding(
+        "multicast-filtered",
+        "Multicast filtered",
+        "Other servers answer by unicast, but their multicasts do not arrive.",
+        "Let UDP port 1234 to `ff02::1234` and `ff02::1235` pass.",
+    ),
+    Finding(
+        "other-server",
+        "Range shared with a foreign server",
+        "A server that is no partner leases from the same range.",
+        "Make the two partners, stop one, or separate the ranges.",
+        page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
+    ),
+    Finding(
+        "other-swarm",
+        "Incompatible servers",
+        "All other servers have an incompatible block size or prefix.",
+        "Give all the same `block-bits` and `network`.",
+    ),
+    Finding(
+        "equal-node-ids",
+        "Duplicate node ID",
+        "Classic nodes share a node ID, and may own the same block.",
+        "Upgrade those nodes.",
+    ),
+    Finding(
+        "plans-differ",
+        "Servers configured differently",
+        "Another server configures a common subnet differently, or a partner has another lease time.",
+        "Make both configurations agree.",
+    ),
+    Finding(
+        "disputes",
+        "Block lost",
+        "A block was lost to another server's claim in the last ten minutes.",
+        "If this recurs, check the server link.",
+    ),
+    # --- waits
+    Finding(
+        "unconfirmed",
+        "Waiting for partners",
+        "After a long absence, this server waits for its partners.",
+        "Start the partners, or wait.",
+        is_wait=True,
+        page="how-to/two-servers.md#states",
+    ),
+    Finding(
+        "recovering",
+        "Recovering leases",
+        "This server may lack leases, so new clients wait.",
+        "Start the server that has the leases, or wait.",
+        is_wait=True,
+    ),
+    Finding(
+        "takeover-pending",
+        "Takeover pending",
+        "The free addresses of a server that was declared down are not usable yet.",
+        "Start that server, or wait.",
+        is_wait=True,
+    ),
+    # --- clients and subnets
+    Finding(
+        "clients-unanswered",
+        "Clients get no reply",
+        "Clients have sent three messages and waited ten seconds without a reply.",
+        "Run `ddhcpctl explain` for the client that the status names.",
+        failing_if="most clients get none",
+        page="metrics.md#unserved-clients",
+    ),
+    Finding(
+        "clients-refused",
+        "Clients refused",
+        "Clients got three NAKs and no lease since.",
+        "Check the ranges, classes and reservations on all servers.",
+        failing_if="this server refuses most of its own offers",
+        page="metrics.md#unserved-clients",
+    ),
+    Finding(
+        "clients-waiting",
+        "Clients wait for an address",
+        "Clients wait for an address, and no block is left to claim.",
+        "Enlarge the range, or shorten the leases.",
+    ),
+    Finding(
+        "pool-full",
+        "No free address",
+        "A subnet or prefix pool is full.",
+        "Enlarge the range, or shorten the leases.",
+        failing_if="all of one family are",
+    ),
+    Finding(
+        "pool-nearly-full",
+        "Few free addresses",
+        "A subnet or prefix pool is 90% full.",
+        "Enlarge the range, or shorten the leases.",
+        follows=("pool-full",),
+    ),
+    Finding(
+        "addresses-contested",
+        "Address with two clients",
+        "Two clients hold one address, as after two networks were joined.",
+        "Reconnect the client that the status names.",
+        page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
+    ),
+    Finding(
+        "subnet-unserved",
+        "Subnet not served",
+        "No server is known to serve a configured subnet.",
+        "Give a server an interface there, or list the relay agent in `relays`.",
+    ),
+    Finding(
+        "subnet-not-redundant",
+        "Subnet not redundant",
+        "This server has a running partner, but only one server can serve a subnet.",
+        "Connect the other server, or list the subnet in `single-server-subnets`.",
+        follows=_LOST_CONTACT,
+        page="how-to/troubleshooting.md#would-failover-work",
+    ),
+    Finding(
+        "relay-dropped",
+        "Relay agent rejected",
+        "Messages from a relay agent were rejected in the last ten minutes.",
+        "Add the relay agent to its subnet's `relays`.",
+        page="how-to/relays.md",
+    ),
+    # --- interfaces
+    Finding(
+        "client-link-down",
+        "Client interface down",
+        "A client interface is missing, down or has no IPv4 address, or another program has port 67 there.",
+        "Repair the interface, or stop that program.",
+        failing_if="no interface is served",
+    ),
+    Finding(
+        "interface-held-back",
+        "Interface left to a foreign server",
+        "A foreign DHCP server answers on an interface that `auto-interfaces` found.",
+        "Switch that server off, or list the interface in `client-interfaces`.",
+        page="how-to/vlans.md#what-is-served",
+    ),
+    Finding(
+        "interface-unserved",
+        "Interface without a subnet",
+        "No subnet matches a client interface; for DHCPv6, only while an IPv6 subnet is served nowhere.",
+        "Add a subnet for the interface.",
+    ),
+    Finding(
+        "policy-missing",
+        "Waiting for the configuration",
+        "This server waits for a subnet of a client interface (`swarm.wait-for-policy`).",
+        "Start a partner, or add the subnet.",
+        failing_if="all interfaces wait",
+    ),
+    Finding(
+        "own-address",
+        "Server address unreliable",
+        "This server's address in a subnet comes from DHCP, is leased to a client, is deprecated, or is gone.",
+        "Give the server a static address outside the ranges.",
+    ),
+    Finding(
+        "dhcp6-link-down",
+        "DHCPv6 not served",
+        "IPv6 is disabled on a client interface, or port 547 is taken.",
+        "Enable IPv6, or stop the other DHCPv6 server.",
+        failing_if="DHCPv6 is served nowhere",
+    ),
+    Finding(
+        "no-router-advertisement",
+        "DHCPv6 not advertised",
+        "No router advertisement announces DHCPv6 on a link.",
+        "Set the M flag on the router.",
+        page="how-to/ipv6.md#router-advertisements",
+    ),
+    Finding(
+        "routes-failing",
+        "Prefix routes failing",
+        "A route to a delegated prefix cannot be added or removed.",
+        "Check that the daemon has `CAP_NET_ADMIN`.",
+    ),
+    # --- storage and configuration
+    Finding(
+        "store-failing",
+        "Leases cannot be stored",
+        "Leases cannot be written to disk, so clients get no replies from this server.",
+        "Free or replace the disk.",
+        level=FAILING,
+    ),
+    Finding(
+        "store-replaced",
+        "Lease store replaced",
+        "The lease store was corrupt at startup, less than a day ago, and no partner has restored its leases.",
+        "Start the partner, and check the disk.",
+    ),
+    Finding(
+        "rebuilding",
+        "Internal error",
+        "After an internal error, this server waits to read its lease store again.",
+        "If this lasts, check the disk and the log.",
+        level=FAILING,
+    ),
+    Finding(
+        "registry-away",
+        "etcd unavailable",
+        "etcd is unavailable.",
+        "Repair etcd, or the route to it.",
+        failing_if="this server's claims have expired",
+    ),
+    Finding(
+        "registry-degraded",
+        "etcd degraded",
+        "etcd refuses writes, or an endpoint belongs to another etcd cluster.",
+        "Check etcd's alarms and `registry.endpoints`.",
+    ),
+    Finding(
+        "peers-unreachable",
+        "Registered servers silent",
+        "Servers are registered in etcd, but no message arrives from them.",
+        "Check `registry.address`, the routes, key and firewalls.",
+        follows=_LOST_CONTACT,
+    ),
+    Finding(
+        "config-not-saved",
+        "Configuration not saved",
+        "The shared configuration is in force, but cannot be written to this server's disk.",
+        "Free or replace the disk.",
+    ),
+    Finding(
+        "config-rejected",
+        "Shared settings ignored",
+        "Entries of the shared configuration are invalid on this server, and are ignored.",
+        "Correct the entries that `ddhcpctl config status` lists.",
+    ),
+    Finding(
+        "config-conflict",
+        "Edit discarded",
+        "One of two concurrent edits was discarded.",
+        "Compare both with `ddhcpctl config status`.",
+        page="how-to/shared-configuration.md#concurrent-edits",
+    ),
+    Finding(
+        "reservations-overruled",
+        "Reservation not in force",
+        "A shared reservation conflicts with this server's file or another reservation.",
+        "Remove one of the two.",
+    ),
+    # --- other services
+    Finding(
+        "hook-failing",
+        "Hook cannot be run",
+        "The hook command cannot be started.",
+        "Check its path, owner and mode.",
+        page="hooks.md",
+    ),
+    Finding(
+        "hooks-dropped",
+        "Hook too slow",
+        "A slow hook has missed calls in the last ten minutes.",
+        "Make the hook return at once.",
+    ),
+    Finding(
+        "names-failing",
+        "Hosts file not written",
+        "The hosts file cannot be written.",
+        "Let the daemon's user write there.",
+        page="names.md",
+    ),
+    Finding(
+        "ddns-failing",
+        "DNS updates failing",
+        "Dynamic DNS updates fail.",
+        "Check the name server, its zones and the key.",
+        page="names.md",
+    ),
+    Finding(
+        "http-file-ignored",
+        "Token or certificate unusable",
+        "An edited token or certificate file is unusable, so its earlier content stays in force.",
+        "Correct the file.",
+        page="api.md#tls",
+    ),
+)
+
+# Only ``check`` looks for these.
+CHECK_FINDINGS: Final = (
+    Finding(
+        "other-dhcp-server",
+        "Foreign DHCP server",
+        "Another DHCP server answers the clients of a subnet.",
+        "Switch that server off.",
+    ),
+    Finding(
+        "address-conflict",
+        "Server address in use",
+        "Another host has a server's IPv4 address.",
+        "Give one of the two another address.",
+    ),
+    Finding("no-router", "No router", "The clients of a subnet get no router.", "Set `routers`."),
+    Finding(
+        "router-outside-subnet",
+        "Router outside the subnet",
+        "Clients get a router outside their network.",
+        "Correct `routers`.",
+    ),
+    Finding(
+        "router-silent",
+        "Router silent",
+        "No host answers ARP for a router's address.",
+        "Start the router, or correct `routers`.",
+    ),
+    Finding("no-dns-server", "No DNS server", "The clients of a subnet get no DNS server.", "Set `dns-servers`."),
+    Finding(
+        "dns-failing",
+        "DNS server failing",
+        "A DNS server of the clients does not resolve `example.com`.",
+        "Repair that server, or correct `dns-servers`.",
+    ),
+    Finding(
+        "dns-not-redundant",
+        "DNS not redundant",
+        "All DNS servers of the clients run on one DHCP server.",
+        "Add a second one to `dns-servers`.",
+    ),
+    Finding(
+        "not-checked",
+        "Server not checked",
+        "A server has just failed, or is older than version 0.5.",
+        "Repeat the check, or upgrade that server.",
+    ),
+)
+
+FINDINGS: Final[Mapping[str, Finding]] = {each.name: each for each in (*STATUS_FINDINGS, *CHECK_FINDINGS)}
