@@ -40,7 +40,8 @@ define Package/ddhcp/conffiles
 endef
 
 # Omitted to save flash: the dashboard, installer, importer, planner, simulator and testbed.
-LEFT_OUT:=daemon/http/static install.py migrate plan sim testbed
+# `ddhcp init` and `ddhcp join` would set up a second server beside the one that procd runs.
+LEFT_OUT:=daemon/http/static daemon/setup install.py migrate plan sim testbed
 
 ifndef PKG_SOURCE
 define Build/Prepare

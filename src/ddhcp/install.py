@@ -6,24 +6,29 @@ import argparse
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from importlib.metadata import distribution
+from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
 from . import __version__
 
 _SHARE = Path("/usr/local/share")  # where man and the shells look besides /usr/share
+_SYSTEMD = Path("/run/systemd/system")  # exists if systemd is init
+_UNIT = "ddhcp@.service"
 _SERVICE = {
-    "ddhcp@.service": Path("/etc/systemd/system/ddhcp@.service"),
+    _UNIT: Path("/etc/systemd/system", _UNIT),
     "ddhcp.sysusers": Path("/etc/sysusers.d/ddhcp.conf"),
     "ddhcp.tmpfiles": Path("/etc/tmpfiles.d/ddhcp.conf"),
 }
-_POST_INSTALL_COMMANDS = (["systemd-sysusers"], ["systemd-tmpfiles", "--create"], ["systemctl", "daemon-reload"])
-_PACKAGED_PROGRAMS = "/usr/bin/"  # the path in the Debian package's unit
+_PACKAGED_PROGRAMS = b"/usr/bin/"  # the path in the Debian package's unit
 _OTHERS_READ = 0o005
 _HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # from the service, by ProtectHome= and PrivateTmp=
 _EPILOG = """\
 Run it again after an upgrade. To set up and start a server:
   ddhcp init"""
+
+
+class InstallError(Exception):
+    """The service cannot be installed. The text says why."""
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -47,34 +52,65 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run ``ddhcp-install`` and return its exit status."""
     options = build_parser().parse_args(arguments)
     try:
-        programs = Path(sys.executable).parent
-        if not options.remove:
-            _require_readable(programs)
-        files = dict(_files())
-        if not files:
-            raise ValueError(
-                "this installation includes no unit or man pages; install the wheel that `make wheel` builds"
-            )
-        for source, target in files.items():
-            target = options.root / target.relative_to("/")
-            if options.remove:
-                target.unlink(missing_ok=True)
-            elif target.resolve() != source.resolve():
-                target.parent.mkdir(parents=True, exist_ok=True)
-                target.write_text(source.read_text().replace(_PACKAGED_PROGRAMS, f"{programs}/"))
-        if options.root == Path("/") and Path("/run/systemd/system").is_dir():  # systemd runs
-            for command in _POST_INSTALL_COMMANDS[-1:] if options.remove else _POST_INSTALL_COMMANDS:
-                subprocess.run(command, check=True)
+        if options.remove:
+            _remove(options.root)
+        else:
+            install(options.root)
         print(f"The unit ddhcp@, man pages and completions are {'removed' if options.remove else 'installed'}.")
-    except (ValueError, OSError, subprocess.SubprocessError) as error:
+    except (InstallError, OSError) as error:
         print(f"ddhcp-install: {error}", file=sys.stderr)
         return 2
     return 0
 
 
+def install(root: Path) -> None:
+    """Install the files, and create the service's user and directories. Raises :class:`InstallError` or OSError."""
+    programs = Path(sys.executable).parent
+    _require_readable(programs)
+    # The unit comes last: `ddhcp init` takes its presence for a complete installation.
+    for source, target in sorted(_targets(root).items(), key=lambda each: each[0].name == _UNIT):
+        if source.name == _UNIT:
+            # Without a file's name, these tools apply the entries of every package, and fail if one is stale.
+            _run_systemd_tool(root, "systemd-sysusers", str(_SERVICE["ddhcp.sysusers"]))
+            _run_systemd_tool(root, "systemd-tmpfiles", "--create", str(_SERVICE["ddhcp.tmpfiles"]))
+        if target.resolve() != source.resolve():
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(source.read_bytes().replace(_PACKAGED_PROGRAMS, bytes(programs) + b"/"))
+    _run_systemd_tool(root, "systemctl", "daemon-reload")
+
+
+def _remove(root: Path) -> None:
+    for target in _targets(root).values():
+        target.unlink(missing_ok=True)
+    _run_systemd_tool(root, "systemctl", "daemon-reload")
+
+
+def _run_systemd_tool(root: Path, *command: str) -> None:
+    """Run a command, if ``root`` is the running system and has systemd."""
+    if root != Path("/") or not _SYSTEMD.is_dir():
+        return
+    result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if result.returncode:
+        why = result.stderr.strip().rpartition("\n")[2] or f"exit status {result.returncode}"
+        raise InstallError(f"`{' '.join(command)}` failed: {why}")
+
+
+def _targets(root: Path) -> dict[Path, Path]:
+    targets = {source: root / target.relative_to("/") for source, target in _files()}
+    if not targets:
+        raise InstallError(
+            "this installation includes no unit or man pages; install the wheel that `make wheel` builds"
+        )
+    return targets
+
+
 def _files() -> Iterator[tuple[Path, Path]]:
     """Yield (source, destination) for each file to install."""
-    for file in distribution("ddhcp").files or ():
+    try:
+        files = distribution("ddhcp").files or ()
+    except PackageNotFoundError:  # run from a checkout
+        return
+    for file in files:
         if "share" in file.parts:
             source = Path(file.locate()).resolve()
             below = Path(*file.parts[file.parts.index("share") + 1 :])
@@ -82,14 +118,14 @@ def _files() -> Iterator[tuple[Path, Path]]:
 
 
 def _require_readable(programs: Path) -> None:
-    """Raise :class:`ValueError` if the service user cannot access the programs or their interpreter."""
+    """Raise :class:`InstallError` if the service user cannot access the programs or their interpreter."""
     for path, remedy in (
         (programs, "install ddhcp elsewhere, as the manual says (PIPX_HOME, UV_TOOL_DIR)"),
         (Path(sys.executable).resolve().parent, "install ddhcp with the system's Python (pipx --python, uv --python)"),
     ):
         for directory in (path, *path.parents):
             if directory.stat().st_mode & _OTHERS_READ != _OTHERS_READ or directory in _HIDDEN:
-                raise ValueError(f"the service runs as user ddhcp, who cannot access {directory}; {remedy}")
+                raise InstallError(f"the service runs as user ddhcp, who cannot access {directory}; {remedy}")
 
 
 if __name__ == "__main__":

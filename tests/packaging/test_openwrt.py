@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
@@ -103,23 +104,63 @@ def test_scripts_parse_in_busybox_sh(script: str) -> None:
     subprocess.run(["busybox", "sh", "-n", str(FILES / script)], check=True)
 
 
-@pytest.mark.parametrize("program", ["ddhcp", "ddhcpctl"])
-def test_packaged_files_run_with_only_the_standard_library(program: str, tmp_path: Path) -> None:
-    package = tmp_path / "ddhcp"
-    shutil.copytree(ROOT / "src" / "ddhcp", package, ignore=shutil.ignore_patterns("__pycache__"))
+@pytest.fixture(scope="module")
+def router(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory with the package's files, and a python3 that has only the modules that the package depends on."""
+    root = tmp_path_factory.mktemp("router")
+    shutil.copytree(ROOT / "src" / "ddhcp", root / "ddhcp", ignore=shutil.ignore_patterns("__pycache__"))
     for name in recipe_words("LEFT_OUT"):
-        path = package / name
+        path = root / "ddhcp" / name
         shutil.rmtree(path) if path.is_dir() else path.unlink()
-    python = tmp_path / "python3"  # -S hides the installed libraries, and -I would ignore PYTHONPATH
-    path = f"import sys; sys.path.insert(0, '{tmp_path}')"
-    python.write_text(f'#!/bin/sh\nflag=$1 code=$3; shift 3; exec {sys.executable} $flag -S -c "{path}; $code" "$@"\n')
+    python = root / "python3"  # -S hides the installed libraries, and -I would ignore PYTHONPATH
+    lean = f"import sys; sys.path.insert(0, '{root}'); sys.modules.update(dict.fromkeys({absent_modules()}))"
+    python.write_text(f'#!/bin/sh\nflag=$1 code=$3; shift 3; exec {sys.executable} $flag -S -c "{lean}; $code" "$@"\n')
     python.chmod(0o755)
-    (tmp_path / "bin").mkdir()
-    (tmp_path / "bin" / program).symlink_to(FILES / "launcher")
-    command = ["env", f"PATH={tmp_path}", "/bin/sh", str(tmp_path / "bin" / program), "--help"]
-    shown = subprocess.run(command, capture_output=True, text=True, check=False)
+    (root / "bin").mkdir()
+    for program in ("ddhcp", "ddhcpctl"):
+        (root / "bin" / program).symlink_to(FILES / "launcher")
+    (root / "key").write_text("a key for all of these nodes")
+    (root / "key").chmod(0o600)
+    return root
+
+
+def run_on(router: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    command = ["env", f"PATH={router}", "/bin/sh", *words]
+    return subprocess.run(command, cwd=router, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize("program", ["ddhcp", "ddhcpctl"])
+def test_packaged_files_run_with_only_the_standard_library(program: str, router: Path) -> None:
+    shown = run_on(router, f"bin/{program}", "--help")
     assert shown.returncode == 0, shown.stderr
     assert shown.stdout.startswith(f"usage: {program} ")
+
+
+@pytest.mark.parametrize(
+    ("command", "cure"),
+    [
+        ("ddhcp init --help", "/etc/config/ddhcpd"),
+        ("ddhcp join --help", "/etc/config/ddhcpd"),
+        ("ddhcp --print-config -N 10.0.0.0/24 --http 8067", "install"),
+        ("ddhcp --print-config -N 10.0.0.0/24 --registry http://127.0.0.1:1 --key-file key", "package python3"),
+        ("ddhcpctl -C ./none top", "pip install rich"),
+    ],
+)
+def test_what_the_package_cannot_do_is_said_in_one_line(command: str, cure: str, router: Path) -> None:
+    result = run_on(router, *f"bin/{command}".split())
+    assert (result.returncode, len(result.stderr.splitlines())) == (2, 1), result.stderr
+    assert cure in result.stderr
+
+
+def test_no_packaged_module_needs_one_that_is_left_out(router: Path) -> None:
+    left_out = tuple(f"ddhcp.{name.removesuffix('.py').replace('/', '.')}." for name in recipe_words("LEFT_OUT"))
+    found = set()
+    for path in (router / "ddhcp").rglob("*.py"):
+        package = ".".join(path.relative_to(router).parent.parts)
+        for module, name in re.findall(r"^ *from (\.\S*) import (\w*)", path.read_text(), re.MULTILINE):
+            if f"{resolve_name(module, package)}.{name}.".startswith(left_out):
+                found.add((path.name, module))
+    assert found == {("main.py", ".setup")}  # init and join, which say that they are left out
 
 
 def test_the_recipe_installs_every_file() -> None:
@@ -159,3 +200,21 @@ def test_gluon_keeps_the_owners_choice(section: str, before: str, starts: bool, 
 
 def test_a_gluon_site_without_ipv4_gets_no_server() -> None:
     assert "ddhcpd" not in configure_gluon("")
+
+
+SITE = "prefix4 = '10.8.0.0/18', next_node = {ip4 = '10.8.0.1'}"
+TUNED = (
+    f"{SITE}, ddhcpd = {{range = '10.8.32.0/22', block_size = 4, block_timeout = 90, tentative_timeout = 9, "
+    "spare_leases = 7, dhcp_lease_time = 70}"
+)
+
+
+@pytest.mark.parametrize("earlier", [(TUNED,), (TUNED, "")], ids=["directly", "through a site without IPv4"])
+def test_settings_that_leave_the_site_return_to_their_defaults(earlier: tuple[str, ...], tmp_path: Path) -> None:
+    assert {"4", "90", "9", "7", "lease-time=70"} <= set(started(configure_gluon(TUNED)["ddhcpd"], tmp_path))
+    upgraded = started(configure_gluon(SITE, earlier=earlier)["ddhcpd"], tmp_path)
+    assert sorted(upgraded) == sorted(started(configure_gluon(SITE)["ddhcpd"], tmp_path))
+
+
+def test_a_node_stops_serving_when_ipv4_leaves_the_site(tmp_path: Path) -> None:
+    assert started(configure_gluon("", earlier=(SITE,))["ddhcpd"], tmp_path) == []

@@ -36,17 +36,28 @@ local function wrap(value)
         __call = function(_, default) if value == nil then return default end return value end,
     })
 end
-local uci = {}
-function uci:get(_, _, option) return before[option] end
+local uci, files, kinds = {}, {ddhcpd = {settings = before}, firewall = {}}, {settings = 'ddhcpd'}
+function uci:get(file, name, option) return (files[file][name] or {})[option] end
+function uci:get_bool(...) return self:get(...) == '1' end
+function uci:set(file, name, key, value) files[file][name][key] = ({[true] = '1', [false] = '0'})[value] or value end
+function uci:delete(file, name, key) if key then self:set(file, name, key) else files[file][name] = nil end end
 function uci:section(file, kind, name, values)
-    self[file] = (self[file] or '') .. ("config %s '%s'\\n"):format(kind, name)
-    for key, value in pairs(values) do
-        self[file] = self[file] .. ("option %s '%s'\\n"):format(key, ({[true] = 1, [false] = 0})[value] or value)
+    files[file][name], kinds[name] = files[file][name] or {}, kind
+    for option, value in pairs(values) do self:set(file, name, option, value) end
+end
+function uci:save(file)
+    print('#' .. file)
+    for name, options in pairs(files[file]) do
+        print(("config %s '%s'"):format(kinds[name], name))
+        for option, value in pairs(options) do print(("option %s '%s'"):format(option, value)) end
     end
 end
-function uci:save(file) io.write('#', file, '\\n', self[file]) end
-package.loaded['gluon.site'] = wrap(site)
 package.loaded['simple-uci'] = {cursor = function() return uci end}
+for _, each in ipairs(earlier) do
+    package.loaded['gluon.site'] = wrap(each)
+    dofile(script)
+end
+package.loaded['gluon.site'] = wrap(site)
 """
 
 
@@ -69,9 +80,14 @@ def lua(prelude: str, script: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
-def configure_gluon(site: str, before: str = "") -> dict[str, str]:
-    """Return the UCI files that the upgrade script saves, by name. The arguments are the contents of Lua tables."""
-    saved = lua(f"site, before = {{{site}}}, {{{before}}}\n{GLUON}", "upgrade.lua")
+def configure_gluon(site: str, before: str = "", earlier: tuple[str, ...] = ()) -> dict[str, str]:
+    """Return the UCI files that the upgrade script saves, by name. The arguments are the contents of Lua tables.
+
+    ``earlier``: the sites that the node has had.
+    """
+    sites = ", ".join(f"{{{each}}}" for each in earlier)
+    values = f"site, before, earlier, script = {{{site}}}, {{{before}}}, {{{sites}}}, '{FILES}/gluon/upgrade.lua'"
+    saved = lua(f"{values}\n{GLUON}", "upgrade.lua")
     return dict(file.split("\n", 1) for file in saved.split("#")[1:])
 
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from .. import __version__
 from ..console.errors import StartError
+from ..console.optional_dependencies import install_hint
 from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
 from ..settings import Settings, dhcp, schema
@@ -76,11 +77,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if settings[schema.DAEMONIZE]:
             background = Daemonizer()
         return _run(settings, config, command, server, clients, background, invocation, identity)
-    except (StartError, OSError) as error:
+    except (StartError, OSError, ModuleNotFoundError) as error:
+        why = install_hint(error) if isinstance(error, ModuleNotFoundError) else str(error)
         if background is not None:
-            background.fail(str(error))
+            background.fail(why)
         else:
-            for line in str(error).splitlines():
+            for line in why.splitlines():
                 print(f"ddhcp: {line}", file=sys.stderr)
         return 2
     finally:

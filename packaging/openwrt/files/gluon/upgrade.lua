@@ -17,6 +17,14 @@ uci:save('firewall')
 
 local network, next_node = site.ddhcpd.range(site.prefix4()), site.next_node.ip4()
 if not (network and next_node and site.prefix4()) then
+	-- A node that comes from a domain with IPv4 must not serve that domain's addresses here. A node that its owner has
+	-- disabled keeps its network, which marks that choice.
+	if uci:get('ddhcpd', 'server_identify', 'payload') and uci:get_bool('ddhcpd', 'settings', 'enabled') then
+		uci:set('ddhcpd', 'settings', 'enabled', false)
+		uci:delete('ddhcpd', 'settings', 'block_network')
+		uci:delete('ddhcpd', 'server_identify')
+		uci:save('ddhcpd')
+	end
 	return
 end
 
@@ -25,12 +33,13 @@ local is_configured = uci:get('ddhcpd', 'settings', 'block_network')
 uci:section('ddhcpd', 'ddhcpd', 'settings', {
 	enabled = is_configured and uci:get('ddhcpd', 'settings', 'enabled') or site.ddhcpd.enabled(true),
 	block_network = network,
-	block_size_pow = site.ddhcpd.block_size(),
-	block_timeout = site.ddhcpd.block_timeout(),
-	tentative_timeout = site.ddhcpd.tentative_timeout(),
-	spare_leases = site.ddhcpd.spare_leases(),
-	dhcp_lease_time = site.ddhcpd.dhcp_lease_time(),
 })
+
+-- Setting nil deletes an option, so one that has left site.conf returns to its default, as on a newly flashed node.
+uci:set('ddhcpd', 'settings', 'block_size_pow', site.ddhcpd.block_size())
+for _, option in ipairs({'block_timeout', 'tentative_timeout', 'spare_leases', 'dhcp_lease_time'}) do
+	uci:set('ddhcpd', 'settings', option, site.ddhcpd[option]())
+end
 
 local function set_option(name, code, address)
 	uci:section('ddhcpd', 'dhcp_option', name, {code = code, len = 4, payload = address})

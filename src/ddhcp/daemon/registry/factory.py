@@ -36,6 +36,10 @@ def _tls(settings: Settings) -> ssl.SSLContext | None:
     ca, certificate, key = (settings[each] for each in (schema.REGISTRY_CA, schema.REGISTRY_CERT, schema.REGISTRY_KEY))
     try:
         context = ssl.create_default_context(cafile=ca)
+        # As etcdctl does, and under every Python: trust the CA even if it lacks the extensions that RFC 5280 demands,
+        # or is an intermediate one. The chain up to the CA and the server's name are still verified.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if certificate is not None:
             context.load_cert_chain(certificate, key)
     except OSError as error:  # includes ssl.SSLError

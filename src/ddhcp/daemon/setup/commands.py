@@ -143,7 +143,8 @@ class _Setup:
         instance, options = self._instance, self._options
         self._confirm_key(secret)
         self._dialogue.say(f"This server is set up already, in {instance.config}.")
-        settings, domain, has_unit = load(instance.config), getattr(options, "domain", None), provide_unit()
+        settings, domain = load(instance.config), getattr(options, "domain", None)
+        has_unit = provide_unit(self._dialogue.warn)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
         answers_dns = options.answer_dns or bool(domain)
         if values := switches.wanted_settings(options, instance, link, settings, answers_dns=answers_dns):
@@ -224,7 +225,7 @@ class _Setup:
         )
         self._warn_about_links()
 
-        has_unit = provide_unit()  # first, because the files belong to the unit's group
+        has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
         switches.provide_certificate(instance, link, local)
         if instance.config.exists() and not instance.unfinished.exists():
             write_file(instance.file("toml.old"), instance.config.read_bytes())

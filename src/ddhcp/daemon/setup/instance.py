@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from ..process.service_user import SYSTEMD
 
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.1
+_READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key")
 _PACKAGES = str(Path(__file__).resolve().parents[3])
 _RUN_DAEMON = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from ddhcp.daemon.main import main; sys.exit(main())"
 
@@ -72,6 +74,9 @@ class Instance:
         """Start the daemon unless it runs, and have systemd start it at boot. Raises :class:`StartError`."""
         is_running = self.status() is not None
         if has_unit:
+            for path in map(self.file, _READ_BY_SERVICE):
+                if path.exists() and path.stat().st_gid == 0:  # written by a run that could not create the group
+                    _let_service_read(path)
             result = _run("systemctl", "enable", *(() if is_running else ("--now",)), self.unit)
             if result.returncode:
                 log = _run("journalctl", "--unit", self.unit, "--lines=20", "--output=cat").stdout.splitlines()
@@ -102,14 +107,24 @@ def drain(daemon: Daemon, store: Path | None) -> bool:
     return True
 
 
-def provide_unit() -> bool:
-    """Return whether systemd can run the server. After pip or pipx, this installs the unit and its user."""
+def provide_unit(warn: Callable[[str], None] = print) -> bool:
+    """Return whether systemd can run the server. After pip or pipx, this installs the unit and its user.
+
+    ``warn`` is told if this machine has systemd, but the unit cannot be installed.
+    """
     if not SYSTEMD.is_dir():
         return False
     if _run("systemctl", "cat", "ddhcp@.service").returncode == 0:
         return True
-    with contextlib.redirect_stdout(sys.stderr):
-        return install.main([]) == 0
+    try:
+        install.install(Path("/"))
+    except (install.InstallError, OSError) as error:
+        warn(
+            f"the service could not be set up, so ddhcp will NOT start at boot. Cause: {str(error).rstrip('.')}. "
+            "Correct the cause, then run this command again."
+        )
+        return False
+    return True
 
 
 def write_file(path: Path, content: bytes) -> None:
@@ -121,10 +136,14 @@ def write_file(path: Path, content: bytes) -> None:
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
-    with contextlib.suppress(LookupError):  # without the service's group, the daemon runs as root
-        shutil.chown(temporary, group=SERVICE_GROUP)
-        temporary.chmod(0o640)
+    _let_service_read(temporary)
     temporary.replace(path)
+
+
+def _let_service_read(path: Path) -> None:
+    with contextlib.suppress(LookupError):  # without the service's group, the daemon runs as root
+        shutil.chown(path, group=SERVICE_GROUP)
+        path.chmod(0o640)
 
 
 def _run(*command: str) -> subprocess.CompletedProcess[str]:
