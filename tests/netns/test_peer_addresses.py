@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from ddhcp import __version__
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
@@ -180,7 +181,9 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("release", "has_key"), [("f7edac8", False), ("f7edac8", True), ("2b0f748", True)])
+@pytest.mark.parametrize(
+    ("release", "has_key"), [("f7edac8", False), ("f7edac8", True), ("2b0f748", True), ("e2968623", False)]
+)
 def test_a_released_pair_replicates_throughout_an_upgrade(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool
 ) -> None:
@@ -202,7 +205,7 @@ def test_a_released_pair_replicates_throughout_an_upgrade(
         pair.settle()
         add_replicated_leases()
         for server in SERVERS:
-            assert "subnet_redundancy" not in pair.status(server), "the released daemon is running"
+            assert pair.status(server)["version"] != __version__, "the released daemon is running"
             pair.stop(server)
             assert pair.rebind(pair.clients, PATIENCE_S) == pair.clients
             del pair.sources[server]
