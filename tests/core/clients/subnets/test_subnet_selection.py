@@ -8,9 +8,9 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.policy import AddressRange, Conflicts, Network, Policy, Probe, Profile, Subnet
+from ddhcp.core.policy import AddressRange, Conflicts, Network, Policy, Probe, Profile, Reservation, Subnet
 from ddhcp.dhcp import constants as c
-from support.segment import SERVER, SERVER_MAC, Segment, address, discover, option, request
+from support.segment import SERVER, SERVER_MAC, Segment, address, discover, mac, option, request
 
 RELAY = address("10.9.0.1")
 BIG = Pool(address("10.0.0.0"), 20, 32)
@@ -70,6 +70,30 @@ def test_b11_subnet_selection_precedence(fields: dict[str, object], network: Net
     assert message.yiaddr in network  # type: ignore[attr-defined]
     if "o118" in fields:
         assert message.options[118] == int(str(fields["o118"])).to_bytes(4, "big"), "echoed"  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize(
+    ("relays", "giaddr", "selected", "is_one_link"),
+    [
+        (["10.0.4.1"], "10.0.4.1", "10.0.4.1", True),
+        (["10.0.4.1", "10.9.0.1"], "10.9.0.1", "10.0.4.0", True),
+        (["10.0.5.1", "10.9.0.1"], "10.9.0.1", "10.0.4.1", True),
+        (["10.8.0.1", "10.9.0.1"], "10.9.0.1", "10.8.0.1", True),
+        (["10.9.0.1"], "10.9.0.1", "10.0.4.1", False),
+        (["10.0.5.1"], "10.0.5.1", "10.0.4.1", False),
+        (["10.0.4.0/22"], "10.0.4.1", "10.0.4.1", False),
+    ],
+    ids=["giaddr", "network", "secondary", "unserved network", "same loopback", "same uplink", "same relay network"],
+)
+def test_link_selection_names_all_subnets_of_the_link_and_no_others(
+    relays: list[str], giaddr: str, selected: str, is_one_link: bool
+) -> None:
+    listed = tuple(Network(address(x.partition("/")[0]), int(x.partition("/")[2] or 32)) for x in relays)
+    host = Reservation((mac(7),), address=address("10.0.5.9"))
+    policy = Policy(subnets=(Subnet(WARD, relays=listed), Subnet(LAB, relays=listed)), reservations=(host,))
+    segment = subnets(policy)
+    offered(segment, giaddr=address(giaddr), o82=option(5, address(selected).to_bytes(4, "big")))
+    assert segment.replies[-1].address in (LAB if is_one_link else WARD)
 
 
 def test_option_118_is_ignored_unless_enabled() -> None:

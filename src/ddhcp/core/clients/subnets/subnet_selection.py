@@ -49,11 +49,16 @@ class SubnetSelector(Component):
         self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(HOME_SCOPE))
         self._by_interface: dict[str, list[ScopeNumber]] = {}
         self._by_relay: dict[int, dict[int, list[ScopeNumber]]] = {}  # by host bits, then by prefix
+        self._beside: dict[ScopeNumber, set[ScopeNumber]] = {}  # by subnet: those that list a relay agent within it
+        self._selected: dict[tuple[ScopeNumber, ScopeNumber | None], tuple[ScopeNumber, ...]] = {}  # see _link_of()
         for number, subnet in enumerate(policy.subnets, 1):
             at = ScopeNumber(number)
             self._by_interface.setdefault(subnet.interface, []).append(at)
             for relay in subnet.relays:
                 self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(at)
+                home = plan.network_at(relay.prefix)
+                if home and relay.last in plan.network_of(home):
+                    self._beside.setdefault(home, {home}).add(at)
         relays = [*policy.relays, *(relay for subnet in policy.subnets for relay in subnet.relays)]
         self._relays = AddressSet([relay.span for relay in relays])
         self._known_relays: dict[Address, tuple[ScopeNumber, ...]] = {}  # the accepted ones, with _behind()
@@ -65,6 +70,7 @@ class SubnetSelector(Component):
         is_any_in_prefix = any(map(self._is_in_prefix, links))
         self.on_links = {link.name: self._on_link(link, is_any_in_prefix=is_any_in_prefix) for link in links}
         self._local = {network for networks in self.on_links.values() for network in networks}
+        self._selected.clear()
 
     def _on_link(self, link: ClientLink, *, is_any_in_prefix: bool) -> tuple[ScopeNumber, ...]:
         plan = self._plan
@@ -108,6 +114,29 @@ class SubnetSelector(Component):
             found += subnets.get(giaddr >> bits << bits, ())
         return tuple(sorted(set(found)))
 
+    def _selected_link(self, selected: Address, giaddr: Address) -> tuple[ScopeNumber, ...]:
+        """Return the subnets of the link that a relay agent names by one of its addresses (RFC 3527 3)."""
+        network = self._plan.network_at(selected)
+        if network is None:  # a link's first network need not be served; a listed network could span many links
+            return tuple(self._by_relay.get(0, {}).get(selected, ()))
+        key = (network, self._plan.network_at(giaddr))
+        found = self._selected.get(key)
+        if found is None:
+            if len(self._selected) >= MAX_RELAYS:
+                self._selected.clear()
+            found = self._selected[key] = self._link_of(*key)
+        return found
+
+    def _link_of(self, network: ScopeNumber, uplink: ScopeNumber | None) -> tuple[ScopeNumber, ...]:
+        """Return a subnet, and then those that share a client interface or a relay agent's interface with it.
+
+        ``uplink``: the subnet of giaddr. An agent that selects another subnet uses that giaddr for all of its links.
+        """
+        links = [subnets for home, subnets in self._beside.items() if home != uplink or home == network]
+        links += [set(subnets) for subnets in self.on_links.values()]
+        others = {each for subnets in links if network in subnets for each in subnets}
+        return (network, *sorted(others - {network}))
+
     def _is_relayed(self, network: ScopeNumber) -> bool:
         """Return whether all clients of a subnet are behind relays."""
         subnet = self._plan.subnet(network)
@@ -130,7 +159,8 @@ class SubnetSelector(Component):
         selected = request.subnet_selection if self._policy.subnet_selection else None
         behind = self._relay_subnets(request.giaddr) if request.giaddr else None
         if behind is not None:  # any other relay is on the link, and selects nothing
-            selected = request.link_selection or selected
+            if named := request.link_selection:
+                return self._selected_link(named, request.giaddr)
             if selected is None:
                 if plan.ipv4_scopes == 1 and self._has_rest:
                     return (HOME_SCOPE,)
