@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core import Pool
-from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Profile
+from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Profile, Reservation
 from ddhcp.dhcp import constants as c
 from support.segment import POOL, Segment, address, chaddr_of, discover, mac, say
 
@@ -140,3 +140,13 @@ def test_c16_q8_ipv6_only_preferred_allocates_no_address() -> None:
     assert plain.address
     assert 108 not in plain.message.options
     assert 108 not in Segment().ask(discover(o55=bytes((1, 108)))).message.options
+
+
+def test_option_108_of_a_host_wins_over_the_inherited_setting() -> None:
+    hosts = (
+        Reservation((mac(1),), profile=Profile({108: b""})),
+        Reservation((mac(2),), profile=Profile({108: bytes(4)})),
+    )
+    segment = Segment(Policy(everyone=Profile(v6only_wait_s=1800), reservations=hosts))
+    offers = [segment.ask(discover(client, o55=bytes((1, 108)))) for client in (1, 2, 3)]
+    assert [(bool(x.address), x.message.ipv6_only_wait_s) for x in offers] == [(True, None), (False, 0), (False, 1800)]

@@ -291,13 +291,12 @@ class PolicyResolver(Component):
         forced: set[int] = set()
         for layer in layers:
             options.update(layer.options)
+            if layer.v6only_wait_s is not None:
+                options[c.OPT_IPV6_ONLY] = layer.v6only_wait_s.to_bytes(4, "big")
             forced |= layer.forced
         if reservation is not None and reservation.hostname:
             options[c.OPT_HOSTNAME] = reservation.hostname
             forced.add(c.OPT_HOSTNAME)
-        v6only_wait_s = most_specific(layers, "v6only_wait_s", None)
-        if v6only_wait_s is not None:
-            options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
         options = {code: value for code, value in options.items() if value}  # an empty value removes an option
         options = _with_nul(options, _BOOT_STRINGS)
         lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
@@ -321,7 +320,7 @@ class PolicyResolver(Component):
             boot_file=boot_file,
             server_name=server_name,
             broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
-            v6only=v6only_wait_s is not None,
+            v6only=c.OPT_IPV6_ONLY in options and most_specific(layers, "v6only_wait_s", None) is not None,
             domain=options.get(c.OPT_DOMAIN_NAME, b"").decode("ascii", "replace"),
             reservation=reservation,
             reserved=reserved if reserved is not None and self._is_in_subnet_of(reserved, scope) else None,
