@@ -296,7 +296,7 @@ class Node:
             self._ownership.link_up(now)
 
     def _on_clock_stood_still(self, event: e.ClockStoodStill, now: float) -> None:
-        self._context.authenticator.invalidate_clock_offsets()
+        self._context.authenticator.start_over(repr(event.seconds).encode())
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.absences.on_absence(Cause.CLOCK_STOP, now, event.seconds)

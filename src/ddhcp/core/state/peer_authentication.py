@@ -6,6 +6,9 @@ number, so that messages buffered meanwhile can be accepted.
 
 The response also yields the offset between the two monotonic clocks. A message with an old timestamp triggers a new
 challenge, so wall clocks need not agree.
+
+A machine that is reverted to a snapshot of its memory repeats sequence numbers, timestamps and nonces. No receiver can
+tell its messages from recorded ones, so a window never moves back. Instead that node begins a new epoch.
 """
 
 from __future__ import annotations
@@ -43,6 +46,7 @@ FRESH_S = 5.0  # maximum message age, allowing for a slow disk and a busy mesh
 MAX_HELD = 8  # messages buffered per sender during a challenge
 PROOF_LASTS_S = 8 * 3600.0  # less than half the timestamp cycle; clock drift stays below FRESH_S
 UNSTAMPED_PROOF_LASTS_S = 600.0  # for senders without timestamps
+FORMER_EPOCHS: Final = 8  # remembered per sender, which may be reverted to a snapshot of one
 NO_NONCE = bytes(NONCE_SIZE)
 _ALL_SEEN = (1 << WINDOW) - 1
 
@@ -74,6 +78,8 @@ class _Session:
     challenged_at: float = -CHALLENGE_INTERVAL_S
     locator: bytes = b""  # where its latest datagram came from, and challenges go
     held: list[_Held] = field(default_factory=list)
+    former: dict[bytes, int] = field(default_factory=dict)  # ``highest`` of earlier epochs, the oldest first
+    reported_at: float = -math.inf  # when it was last told that it repeats sequence numbers
 
     def accept(self, number: int) -> bool:
         """Record a peer message's sequence number. Returns False if it is a replay or below the anti-replay window."""
@@ -91,6 +97,10 @@ class _Session:
     def begin(self, epoch: bytes, number: int, floor: int) -> None:
         """Accept the peer's epoch, verified by message ``number``, and reject sequence numbers below ``floor``."""
         if epoch != self.epoch:
+            if self.epoch:
+                self.former[self.epoch] = max(self.highest, self.former.pop(self.epoch, 0))
+            if len(self.former) > FORMER_EPOCHS:
+                del self.former[next(iter(self.former))]
             self.epoch, self.highest, self.seen = epoch, number, 0
         fresh = max(0, min(WINDOW, self.highest - floor))
         self.seen |= _ALL_SEEN >> fresh << fresh
@@ -101,9 +111,16 @@ class _Session:
             return False
         if not stamp:
             return True
-        late_s = (now - stamp - self.ahead_s + MAX_STAMP / 2) % MAX_STAMP - MAX_STAMP / 2
+        late_s = self._late_s(stamp, now)
         self.ahead_s += min(0.0, late_s)  # a faster message improves the offset estimate
         return late_s <= FRESH_S
+
+    def is_early(self, stamp: int, now: float) -> bool:
+        """Return whether a message's timestamp shows that the local clock has missed some time."""
+        return stamp != 0 and now < self.proved_at + PROOF_LASTS_S and self._late_s(stamp, now) < -FRESH_S
+
+    def _late_s(self, stamp: int, now: float) -> float:
+        return (now - stamp - self.ahead_s + MAX_STAMP / 2) % MAX_STAMP - MAX_STAMP / 2
 
 
 class Authenticator:
@@ -164,10 +181,15 @@ class Authenticator:
             self._floors = (former, self._sealer.number + 1)
             self._floor_at = now
 
-    def invalidate_clock_offsets(self) -> None:
-        """Require every peer to authenticate again, because a VM pause has invalidated the clock offsets."""
+    def start_over(self, evidence: bytes) -> None:
+        """Authenticate anew with every peer, in both directions, because this machine was paused or reverted.
+
+        ``evidence`` of that determines the new epoch; a reverted machine would draw the same random numbers again.
+        """
+        if self._sealer is not None:
+            self._sealer.begin_epoch(evidence)
         for session in self._sessions.values():
-            session.proved_at = -math.inf
+            session.proved_at, session.nonce, session.challenged_at = -math.inf, NO_NONCE, -CHALLENGE_INTERVAL_S
 
     # --- sending --------------------------------------------------------------------------------
 
@@ -214,7 +236,15 @@ class Authenticator:
             return []
         session = self._session(source)
         is_known = session.epoch == opened.epoch
-        if is_known and not session.accept(opened.number):
+        is_repeated = is_known and not session.accept(opened.number)
+        is_early = is_known and not is_repeated and session.is_early(opened.stamp, now)
+        if is_early or self._reports_unsent_number(opened):
+            self.start_over(data)
+            session.locator = session.locator or locator or source
+            self._challenge(session, source, now)
+        if is_repeated or not is_known:
+            self._report_highest(session, source, opened, now)
+        if is_repeated:
             self._count("swarm.drop.replayed")
             return []
         session.locator = locator or source
@@ -227,6 +257,21 @@ class Authenticator:
             return [(opened.data, is_multicast)]
         self._hold(session, _Held(opened, is_multicast, now + ANSWER_WITHIN_S))
         return []
+
+    def _report_highest(self, session: _Session, source: NodeIdentity, opened: Opened, now: float) -> None:
+        """Tell a peer how far it had counted, if its message is behind that. Only the peer knows if it is a replay."""
+        highest = session.highest if opened.epoch == session.epoch else session.former.get(opened.epoch, 0)
+        if opened.number < highest and now - session.reported_at >= CHALLENGE_INTERVAL_S:
+            session.reported_at = now
+            self._send_challenge(Challenge(NO_NONCE, opened.epoch + highest.to_bytes(8, "big"), 0), session, source)
+
+    def _reports_unsent_number(self, opened: Opened) -> bool:
+        """Return whether a peer has seen more of this epoch than this node remembers; a replay proves that as well."""
+        assert self._sealer is not None
+        report, epoch = _read_challenge(opened.data), self._sealer.epoch
+        if report is None or not report.answer.startswith(epoch):
+            return False
+        return int.from_bytes(report.answer[len(epoch) :], "big") > self._sealer.number
 
     def _session(self, source: NodeIdentity) -> _Session:
         """Return or create a sender's anti-replay state.
