@@ -10,7 +10,7 @@ from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
 from ._domain_names import Fqdn, encode_fqdn_reply
-from ._formatting import format_message, format_option, message_type_name, option_text, printable
+from ._formatting import format_message, format_option, message_type_name, option_text, printable, unambiguous
 from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._host_labels import FORBIDDEN_NAMES, host_label
@@ -70,6 +70,7 @@ __all__ = [
     "suboption_at",
     "suboptions",
     "udp_frame",
+    "unambiguous",
     "vendor_identifying",
 ]
 

@@ -8,11 +8,12 @@ from . import constants as c
 from ._domain_names import decode_names
 from ._message import Message
 from ._option_definitions import Kind, kind_of, option_name
-from ._option_encoding import encode_option, encode_suboptions, encode_vendor
+from ._option_encoding import SIP_ADDRESSES, SIP_NAMES, encode_option, encode_suboptions, encode_vendor
 from ._routes import decode_routes
 from ._suboptions import suboptions, vendor_identifying
 
 _ADDRESS_SIZE = 4
+_SHORT_NUMBER = (2, 4, 6)  # digits of a VLAN, port or duration that are also whole bytes
 
 
 def message_type_name(message_type: int) -> str:
@@ -43,10 +44,27 @@ def option_text(code: int, value: bytes) -> str:
         return f"text:{value.decode()}"
     try:
         if encode_option(code, text) == value:
-            return text
+            return unambiguous(text, value)
     except ValueError:
         pass
     return f"hex:{format_hex(value)}"
+
+
+def unambiguous(text: str, value: bytes) -> str:
+    """Put ``hex:`` before the parts of an option's text that look like a decimal number, but are hexadecimal."""
+    if text.removeprefix("text:").encode(errors="replace") == value:
+        return text
+    return ",".join([_unambiguous_item(item, value) for item in text.split(",")])
+
+
+def _unambiguous_item(item: str, value: bytes) -> str:
+    tag, equals, digits = item.rpartition("=")
+    digits = digits.strip()
+    if not (digits.isascii() and digits.isdecimal()) or digits[0] == "0" or len(digits) not in _SHORT_NUMBER:
+        return item
+    data = bytes.fromhex(digits)
+    is_hexadecimal = bytes((len(data),)) + data in value if equals else data == value
+    return f"{tag}{equals}hex:{digits}" if is_hexadecimal else item
 
 
 def format_message(message: Message) -> str:
@@ -124,6 +142,12 @@ def format_domains(data: bytes) -> str:
     return ", ".join(map(_format_name, decode_names(data)))
 
 
+def _format_sip_servers(data: bytes) -> str:
+    if len(data) < 2 or data[:1] not in (SIP_NAMES, SIP_ADDRESSES):
+        raise ValueError
+    return format_domains(data[1:]) if data[:1] == SIP_NAMES else _format_addresses(data[1:])
+
+
 def _format_routes(data: bytes) -> str:
     texts = []
     for address, prefix_len, gateway in decode_routes(data):
@@ -176,5 +200,6 @@ _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.SUBOPTIONS: _format_suboptions,
     Kind.VENDOR: _format_vendor,
     Kind.MESSAGE_TYPE: _format_message_type,
+    Kind.SIP_SERVERS: _format_sip_servers,
     Kind.BYTES: format_hex,
 }

@@ -32,6 +32,7 @@ class Kind(enum.Enum):
     ROUTES = 'a list of routes ("10.0.0.0/8 via 10.0.0.1")'
     SUBOPTIONS = 'a list of sub-options ("1=0a0b"), or all of it in hexadecimal'
     VENDOR = 'a list of vendor data ("3561=0a0b", the enterprise number first), or all of it in hexadecimal'
+    SIP_SERVERS = "a list of IPv4 addresses, or of domain names"
     MESSAGE_TYPE = "a message type"
     BYTES = "bytes in hexadecimal"
     FQDN = "bytes in hexadecimal"  # an alias of BYTES, because the values are equal
@@ -158,7 +159,7 @@ _LATER_RFCS: tuple[tuple[int, str, Kind, str], ...] = (
     (117, "name-service-search", _K.U16S, "RFC 2937"),
     (118, "subnet-selection", _K.ADDRESS, "RFC 3011"),
     (119, "domain-search", _K.DOMAINS, "RFC 3397"),
-    (120, "sip-servers", _K.BYTES, "RFC 3361"),
+    (120, "sip-servers", _K.SIP_SERVERS, "RFC 3361"),
     (121, "routes", _K.ROUTES, "RFC 3442"),
     (122, "cablelabs-client-configuration", _K.SUBOPTIONS, "RFC 3495"),
     (123, "geographic-location", _K.BYTES, "RFC 6225"),

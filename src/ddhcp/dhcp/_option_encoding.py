@@ -13,6 +13,8 @@ from ._option_definitions import OPTIONS, Kind, kind_of, option_code, option_nam
 from ._routes import encode_route
 
 _ADDRESS_SIZE = 4
+SIP_NAMES = b"\0"  # the first byte of option 120 (RFC 3361 3)
+SIP_ADDRESSES = b"\1"
 
 
 def encode_option(option: int | str, value: object) -> bytes:
@@ -185,6 +187,40 @@ def encode_hex(value: object) -> bytes:
     return data
 
 
+_TYPES: Mapping[str, Callable[[object], bytes]] = {
+    "uint8": unsigned_list(1),
+    "uint16": unsigned_list(2),
+    "uint32": unsigned_list(4),
+    "ip": _encode_addresses,
+}
+
+
+def encode_opaque(value: object) -> bytes:
+    """Encode a value whose type only the vendor defines: ``uint16:20``, ``ip:10.0.0.5`` or hexadecimal."""
+    name, colon, rest = str(value).strip().partition(":")
+    if colon and name in _TYPES:
+        return _TYPES[name](rest)
+    if name.isdecimal() and not colon and (not isinstance(value, str) or len(name) % 2):
+        raise ValueError(f'the number has no type; write "text:{name}", or put uint8:, uint16: or uint32: before it')
+    if name.count(".") == 3 and name.replace(".", "").isdecimal() and not colon:
+        raise ValueError(f'the address has no type; write "ip:{name}" or "text:{name}"')
+    return encode_hex(value)
+
+
+def _encode_sip_servers(value: object) -> bytes:
+    items = [as_text(item).strip() for item in as_items(value, between=None)]
+    if data := _hex(" ".join(items)):
+        return data
+    if any(mark in item for item in items for mark in ":/@"):
+        raise ValueError("it has no room for a port, a URI or an IPv6 address")
+    are_addresses = [item.replace(".", "").isdecimal() for item in items]
+    if all(are_addresses):
+        return SIP_ADDRESSES + _encode_addresses(items)
+    if any(are_addresses):
+        raise ValueError("addresses and names cannot be mixed")
+    return SIP_NAMES + encode_domains(items)
+
+
 def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
     """Parse elements like ``1=0a0b`` into number and bytes."""
     found = []
@@ -192,7 +228,7 @@ def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
         tag, equals, data = as_text(item).partition("=")
         if not equals:
             raise ValueError(f"{item!r} is not a number, = and up to 255 bytes; write text:... for text")
-        payload = verbatim(data) or encode_hex(data)
+        payload = verbatim(data) or encode_opaque(data)
         if len(payload) > 255:
             raise ValueError(f"{item!r} has more than 255 bytes")
         found.append((as_number(tag, 0, high), payload))
@@ -242,7 +278,8 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.SUBOPTIONS: encode_suboptions,
     Kind.VENDOR: encode_vendor,
     Kind.MESSAGE_TYPE: _encode_message_type,
-    Kind.BYTES: encode_hex,
+    Kind.SIP_SERVERS: _encode_sip_servers,
+    Kind.BYTES: encode_opaque,
 }
 _SINGLE = frozenset(Kind) - {
     Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR,

@@ -89,7 +89,7 @@ def _encode_suboption(value: object) -> bytes:
     code, equals, data = values.as_text(value).partition("=")
     if not equals:
         raise ValueError(f"{value!r} is not a number, = and a value")
-    payload = values.verbatim(data) or values.encode_hex(data)
+    payload = values.verbatim(data) or values.encode_opaque(data)
     return pack_option(values.as_number(code, 0, 0xFFFF), _bounded(payload))
 
 
@@ -123,7 +123,7 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.TIME_SERVERS: _encode_time_servers,
     Kind.VENDOR: _encode_vendor,
     Kind.VENDOR_CLASS: _encode_vendor_class,
-    Kind.BYTES: values.encode_hex,
+    Kind.BYTES: values.encode_opaque,
 }
 _SINGLE = frozenset(
     (Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.VENDOR_CLASS, Kind.BYTES)

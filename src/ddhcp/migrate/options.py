@@ -44,7 +44,7 @@ NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
 LISTS = frozenset(
     (Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR)
 )
-RAW = frozenset((Kind.BYTES, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
+RAW = frozenset((Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
 VENDOR_SPECIFIC, VENDOR_IDENTIFYING = 43, 125
 _PAIRS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
 _WIDTH = re.compile(r"int(?:eger)?\s*(8|16|32)$")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from ..control_protocol.options import encode_given
-from ..dhcp import OPTIONS, Kind, format_option, option_name
+from ..dhcp import OPTIONS, Kind, format_option, option_name, unambiguous
 from ..settings.option_match import ANY, ANY_BYTE
 from .conditions import Atom, Test
 from .options import LISTS, NUMBERS, kind_of
@@ -101,7 +101,7 @@ def option_value(code: int, data: bytes) -> object:
 
 
 def _typed(code: int, data: bytes) -> object:
-    kind, text = kind_of(code), format_option(code, data)
+    kind, text = kind_of(code), unambiguous(format_option(code, data), data)
     if kind in LISTS:
         return text.split(", ")
     if kind in NUMBERS:

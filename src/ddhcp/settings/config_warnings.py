@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from . import dhcp, names
+from .options import Ambiguous
 from .setting import Problem, Setting, Settings
 
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 
 OPT_IEN116_NAME_SERVERS = 5
+OPT_SIP_SERVERS = 120
 _IEN116_WARNING = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
 
 
@@ -18,6 +20,7 @@ def config_warnings(settings: Settings) -> list[Problem]:
     found = [
         Problem(_IEN116_WARNING, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options
     ]
+    found += _doubtful_values(settings)
     found += names.warnings(settings)
     found += _empty_ranges(settings)
     found += _late_timers(settings)
@@ -26,6 +29,26 @@ def config_warnings(settings: Settings) -> list[Problem]:
         for setting, place, value in _numeric_settings(settings)
         if (warning := _v6only_wait_warning(setting.name, value)) is not None
     ]
+
+
+def _doubtful_values(settings: Settings) -> Iterator[Problem]:
+    tables = list(_options(settings))
+    for place, options in tables:
+        if options.get(OPT_SIP_SERVERS, b"")[:1] > b"\1":
+            reason = "sip-servers (120) lacks the encoding byte of RFC 3361; write the addresses or names alone"
+            yield Problem(reason, place)
+    tables.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
+    for entries in dhcp.ENTRIES:
+        having = settings.having(entries, dhcp.OWN_OPTIONS6)
+        tables += [((*entry.place, dhcp.OWN_OPTIONS6.name), entry.get(dhcp.OWN_OPTIONS6)) for entry in having]
+    for place, options in tables:
+        for code, value in options.items():
+            if isinstance(value, Ambiguous):
+                yield Problem(
+                    f'option {code} is read as hexadecimal; if that is meant, write "{value.explicit}". For a decimal '
+                    "number such as a VLAN, replace hex: by text:, uint8:, uint16: or uint32:, as the device expects",
+                    place,
+                )
 
 
 def _empty_ranges(settings: Settings) -> Iterator[Problem]:

@@ -10,7 +10,7 @@ from ..control_protocol.options import encode_given
 from ..control_protocol.protocol import LEASE_TIME_OPTION
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS as DEFINITIONS
-from ..dhcp import Kind, option_code, option_text
+from ..dhcp import Kind, option_code, option_text, unambiguous
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID
 from .addresses6 import by_family, read_ipv6
 from .value_types import BadValue, excerpt
@@ -21,6 +21,22 @@ DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
 IPV6_PART = 0x100  # a table keeps those under the code plus this, so that each family is inherited on its own
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
+
+
+class Ambiguous(bytes):
+    """An option's value that was read as hexadecimal, but may be meant as a number. ``explicit`` says the same."""
+
+    explicit: str
+
+
+def _marked(data: bytes, given: object) -> bytes:
+    """Return an option's value, as :class:`Ambiguous` if it was written so."""
+    text = ", ".join(map(str, given)) if isinstance(given, list) else str(given)
+    if (explicit := unambiguous(text, data)) == text:
+        return data
+    marked = Ambiguous(data)
+    marked.explicit = explicit
+    return marked
 
 
 class _Options:
@@ -69,7 +85,7 @@ def read_table(value: object, read_option: Callable[[str, object], dict[int, byt
             found = read_option(name, given)
             if not options.keys().isdisjoint(found):
                 raise BadValue("is given twice, by its name and by its code")
-            options |= found
+            options |= {code: _marked(data, given) for code, data in found.items()}
         except BadValue as error:
             wrong.append(BadValue(str(error), (name,)))
     if wrong:
@@ -169,7 +185,7 @@ def parse_option(text: str) -> tuple[int, bytes]:
     except ValueError as error:
         raise BadValue(str(error)) from None
     _require_configurable(code, _NOT_CONFIGURABLE)
-    return code, _checked(code, data)
+    return code, _marked(_checked(code, data), text.partition("=")[2])
 
 
 OPTIONS = _Options()

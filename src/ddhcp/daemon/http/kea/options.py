@@ -30,7 +30,7 @@ _NAMES: Final = {
     141: "sip-ua-cs-domains", 159: "v4-portparams", 213: "v4-access-domain",
 }  # fmt: skip
 _CODES: Final = {name: code for code, name in _NAMES.items()}
-_OPAQUE: Final = (Kind.BYTES, Kind.SUBOPTIONS, Kind.VENDOR, Kind.FLAG, Kind.MESSAGE_TYPE)
+_OPAQUE: Final = (Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR, Kind.FLAG, Kind.MESSAGE_TYPE)
 
 
 def _kind(code: int) -> Kind:
