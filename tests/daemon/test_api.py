@@ -20,7 +20,8 @@ from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS
 from ddhcp.core.inspection.tables import MAX_BLOCKS_SCANNED, in_order
 from ddhcp.core.policy import Network, Policy, Reservation, Subnet
-from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
+from ddhcp.daemon.api.commands import API_VERSION, Answer, Api, RequestError
+from ddhcp.daemon.api.declarations import MAX_PAGE
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
@@ -453,7 +454,7 @@ def test_drain_and_reload_reach_the_daemon(host: Host) -> None:
         ("leases", {"limit": MAX_PAGE + 1}),
         ("leases", {"limit": True}),
         ("leases", {"after": 5}),
-        ("leases", {"search": "x" * 65}),
+        ("leases", {"search": "x" * 401}),
         ("blocks", {"after": -1}),
         ("blocks", {"after": "1"}),
         ("map", {"first": 128}),

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from ipaddress import AddressValueError, IPv4Address
+from typing import Any
 
 from .rows import ETHERNET_SIZE, parse_mac
 
 MAX_SEARCH = 64  # characters
 MAX_NUMBER = 1 << 53  # larger integers lose precision in some JSON parsers
 
-Arguments = Mapping[str, object]
+Arguments = Mapping[str, Any]  # as validated by the command's declaration
 Answer = dict[str, object]
 
 

@@ -15,14 +15,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from ... import __version__, build
 from ...control_protocol.classic_responses import STATE_NAMES
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
-from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
+from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool, dotted
 from ...core import events as e
 from ...core.policy import OWN_OPTIONS
 from ...core.pool import FIRST_SLOT
 from ...core.state.blocks import BlockState
-from ...core.state.lease import LeaseState
 from ...core.views import PeerView
 from ...dhcp.constants import CHADDR_SIZE, OPT_LEASE_TIME, OPT_SERVER_ID
 from ...primitives.identifiers import Address
@@ -35,14 +33,10 @@ from ..logs.recent import RecentEvents
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
 from .arguments import (
-    MAX_NUMBER,
-    MAX_SEARCH,
     Answer,
     Arguments,
     RequestError,
-    bool_argument,
     int_argument,
-    string_argument,
 )
 from .check import Check
 from .client_commands import ClientCommands
@@ -73,12 +67,6 @@ if TYPE_CHECKING:
     from .dhcp6.explain import Explainer
 
 API_VERSION = 1
-DEFAULT_PAGE = 200
-MAX_PAGE = 1000  # rows in one answer: some 200 kB of JSON, encoded in about 5 ms
-MAX_CELLS = 4096  # per block map
-
-LEASE_STATES = tuple(state.value for state in LeaseState)
-
 
 _INTERPRETED_OPTIONS = {
     OPT_LEASE_TIME: "lease time",
@@ -221,7 +209,13 @@ class Api:
     @cached_property
     def _config(self) -> ConfigCommands:
         manager, confirmations = self._host.shared_config, self.cluster.confirmations
-        return ConfigCommands(self._node, manager, confirmations, self._leases, self._clock)
+        return ConfigCommands(
+            self._node,
+            manager,
+            confirmations,
+            lambda arguments: self.answer({**arguments, "command": "leases"}),
+            self._clock,
+        )
 
     @cached_property
     def _client_commands(self) -> ClientCommands:
@@ -241,7 +235,7 @@ class Api:
         handler = self._commands.get(str(arguments.get("command")))
         if handler is None:
             raise RequestError(f"unknown command in the request; this daemon knows: {', '.join(self._commands)}")
-        answer = handler(arguments)
+        answer = handler(_declared(arguments))
         return answer.map(_with_version).unwrapped() if isinstance(answer, Deferred) else _with_version(answer)
 
     # --- read-only commands ---------------------------------------------------------------------
@@ -362,7 +356,7 @@ class Api:
 
     def _blocks(self, arguments: Arguments) -> Answer:
         first = int_argument(arguments, "after", 0, self._pool.index_limit)
-        limit = int_argument(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, minimum=1)
+        limit = arguments["limit"]
         views, following = self._node.inspect.blocks(first, limit, self._clock())
         return {"blocks": [block_row(view, self._pool) for view in views], "next": following}
 
@@ -373,7 +367,7 @@ class Api:
         # A window ends with the run of adjacent blocks that it begins in.
         count = next(extent.stop for extent in pool.blocks_in(pool.spans) if first < extent.stop)
         end = min(count, first + int_argument(arguments, "count", count, max(count, pool.block_count), minimum=1))
-        cells = int_argument(arguments, "cells", MAX_CELLS, MAX_CELLS, minimum=1)
+        cells = arguments["cells"]
         cell_size = max(1, -(-(end - first) // cells))
         cell_size = 1 << (cell_size - 1).bit_length()
         first -= first % cell_size
@@ -417,28 +411,26 @@ class Api:
 
     def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> Answer | Deferred[Answer]:
         first = cursor_argument(arguments)
-        limit = int_argument(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, minimum=1)
-        if bool_argument(arguments, "everywhere"):
+        limit = arguments["limit"]
+        if arguments["everywhere"]:
             if any(arguments.get(name) for name in ("search", "state", "copies")):
                 raise RequestError('"everywhere" returns all leases and takes no filter')
             clients = self._clients6 if ipv6 else self.clients
-            now, count_only = self._clock(), bool_argument(arguments, "count")
+            now, count_only = self._clock(), arguments["count"]
             if first:
-                about = string_argument(arguments, "about", MAX_SUBJECT)
-                last = read_prefix(string_argument(arguments, "up_to", MAX_SUBJECT)) if ipv6 else None
+                about = arguments["about"]
+                last = read_prefix(arguments["up_to"]) if ipv6 else None
                 up_to = None if last is None else int(last.network_address)
                 return clients.page(first, limit, now, count_only=count_only, about=about, up_to=up_to)
             return clients.first_page(limit, now, count_only=count_only)
-        search = string_argument(arguments, "search", MAX_SUBJECT if ipv6 else MAX_SEARCH)
-        state = string_argument(arguments, "state", MAX_SEARCH)
-        if state and state not in LEASE_STATES:
-            raise RequestError(f'"state" must be one of {", ".join(LEASE_STATES)}')
-        copies = bool_argument(arguments, "copies")
+        search = arguments["search"]
+        state = arguments.get("state", "")
+        copies = arguments["copies"]
         rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies, ipv6=ipv6)
         return {"leases": rows, "next": cursor_text(following)}
 
     def _peers(self, arguments: Arguments) -> Answer:
-        limit = int_argument(arguments, "limit", MAX_PAGE, MAX_PAGE, minimum=1)
+        limit = arguments["limit"]
         now, is_silent = self._clock(), self.cluster.lease_query.is_silent
         peers = self._node.inspect.peers(now)
         rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in reversed(peers[-limit:])]
@@ -448,11 +440,11 @@ class Api:
         return {"peers": rows, "left_out": len(peers) - len(rows)}
 
     def _events(self, arguments: Arguments) -> Answer:
-        limit = int_argument(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, minimum=1)
+        limit = arguments["limit"]
         if arguments.get("after") is None:
             found, missed = self._recent.last(limit), 0
         else:
-            found, missed = self._recent.after(int_argument(arguments, "after", 0, MAX_NUMBER), limit)
+            found, missed = self._recent.after(arguments["after"], limit)
         return {
             "instance": self._recent.instance,
             "events": [event.as_json() for event in found],
@@ -461,7 +453,7 @@ class Api:
         }
 
     def _explain(self, arguments: Arguments) -> Answer:
-        subject = string_argument(arguments, "subject", MAX_SUBJECT)
+        subject = arguments["subject"]
         now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:
             return self._explainer6.address(prefix)
@@ -527,9 +519,9 @@ class Api:
 
         ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
         """
-        skip, about = int_argument(arguments, "skip", 0, MAX_NUMBER), string_argument(arguments, "about", MAX_SUBJECT)
+        skip, about = arguments["skip"], arguments["about"]
         hosts = self._hosts.about(about) if about else self._node.reservations()
-        limit = int_argument(arguments, "limit", MAX_PAGE, MAX_PAGE, minimum=1)
+        limit = arguments["limit"]
         end = skip + limit
         shared, denied = self._hosts.rows(skip, limit, only_inactive=bool(about)), self._hosts.denied(skip, limit)
         return {
@@ -545,25 +537,25 @@ class Api:
 
     def _feed(self, arguments: Arguments) -> Callable[[e.Event], None]:
         """Return the function that passes a command's event to the node, unless the request is a dry run."""
-        return (lambda event: None) if bool_argument(arguments, "dry_run") else self._host.feed_event
+        return (lambda event: None) if arguments["dry_run"] else self._host.feed_event
 
     def _change_option(self, event: e.SetOption | e.RemoveOption, arguments: Arguments) -> Answer:
-        if not bool_argument(arguments, "dry_run"):
+        if not arguments["dry_run"]:
             self._host.feed_event(event)
             self._runtime_options.add(event.code)
         return self._options(arguments)
 
     def _set_option(self, arguments: Arguments) -> Answer:
-        code = int_argument(arguments, "code", None, MAX_OPTION_CODE, minimum=MIN_OPTION_CODE)
+        code = arguments["code"]
         try:
-            value = bytes.fromhex(string_argument(arguments, "value", 2 * MAX_OPTION_LEN))
+            value = bytes.fromhex(arguments["value"])
         except ValueError:
             raise RequestError('"value" must be an even number of hexadecimal digits, 510 at most') from None
         check_option(code, value)
         return self._change_option(e.SetOption(code, value), arguments)
 
     def _remove_option(self, arguments: Arguments) -> Answer:
-        code = int_argument(arguments, "code", None, MAX_OPTION_CODE, minimum=MIN_OPTION_CODE)
+        code = arguments["code"]
         return self._change_option(e.RemoveOption(code), arguments)
 
     def _reserve(self, arguments: Arguments) -> Answer:
@@ -573,7 +565,7 @@ class Api:
         if address >= FIRST_SLOT and str(self._node.inspect.slots.prefix_at(address)) != text:
             raise RequestError(f"{text} is in no range or prefix pool; see `ddhcpctl subnets`")
         self._feed(arguments)(e.HoldAddress(address))
-        if address not in self._node.held() and not bool_argument(arguments, "dry_run"):
+        if address not in self._node.held() and not arguments["dry_run"]:
             raise RequestError(f"{text} cannot be withheld: it is never leased anyway, or too many are", "conflict")
         return self._held()
 
@@ -595,13 +587,19 @@ class Api:
     def _drain(self, arguments: Arguments) -> Answer:
         ours = self._node.inspect.totals().blocks[BlockState.OURS]
         takers = sum(peer.is_ours is True for peer in self._node.inspect.peers(self._clock()))
-        is_meant = not bool_argument(arguments, "dry_run")
+        is_meant = not arguments["dry_run"]
         if is_meant:
             self._host.drain()
         return {"draining": is_meant, "blocks": ours, "takers": takers}
 
     def _reload(self, arguments: Arguments) -> Answer | Deferred[Answer]:
-        return self._host.reload(dry_run=bool_argument(arguments, "dry_run"))
+        return self._host.reload(dry_run=arguments["dry_run"])
+
+
+def _declared(request: Arguments) -> Arguments:
+    from .declarations import COMMANDS
+
+    return COMMANDS[request["command"]].read(request)
 
 
 def _with_version(answer: Answer) -> Answer:

@@ -1,6 +1,5 @@
 """Optional HTTP server for metrics, the JSON API and the dashboard. Requires the extra ``ddhcp[http]``.
 
 It runs in its own thread and reaches the node only through the request queue (see ``queries``). To add an endpoint,
-list it in ``routes`` and describe its response in ``responses``. The daemon imports this package only when HTTP is
-enabled, because importing asyncio slows the start.
+list it in ``routes``. The daemon imports this package only when HTTP is enabled, because asyncio slows the start.
 """

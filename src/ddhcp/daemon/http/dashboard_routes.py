@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+from ...control_protocol import replies
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT
+from ...control_protocol.json_schema import (
+    array,
+    boolean,
+    integer,
+    nullable,
+    record,
+    string,
+    unsigned,
+    with_optional,
+)
 from ..api.arguments import MAX_SEARCH
-from ..api.commands import API_VERSION, DEFAULT_PAGE, MAX_PAGE
+from ..api.commands import API_VERSION
+from ..api.declarations import LIMIT
 from ..api.forms.fields import FORMS, describe_forms
-from . import devices, responses
-from .endpoint import Endpoint
-from .json_schema import array, boolean, integer, mapping, nullable, record, string, unsigned, with_optional
+from . import devices
+from .endpoint import Endpoint, route
 from .queries import Object, Queries
-from .responses import response
+from .responses import response, response_of, schema_of
 
-_FORM = string("The kind of entry", enum=list(FORMS))
-_TEXTS = mapping("The text of each field; for a table of options, an object with the text of each option")
 _FIELD = record(
     name=string(),
     help=string(),
@@ -33,24 +42,6 @@ _SCHEMA = response(
     options=_OPTIONS,
     options6=_OPTIONS,
 )
-_ENTRIES = response(
-    version=unsigned(),
-    entries=array(
-        record(
-            key=string(),
-            values=_TEXTS,
-            local=_TEXTS | {"description": "The same for this node's own file, which takes precedence"},
-            why_not=nullable(string("Why the entry is not fully in force on this node")),
-        )
-    ),
-    left_out=unsigned(),
-)
-_EDIT = record(node=string(), at=unsigned("Unix time"), value=nullable(string()))
-_CONFIG_STATUS = response(
-    config=responses.CONFIG_STATE,
-    inactive=array(record(key=string(), why=string()), "Entries that are not in force on this node"),
-    conflicts=array(record(key=string(), winner=_EDIT, loser=_EDIT)),
-)
 _DEVICE = record(
     "Device",
     id=string("MAC address, or else DUID, or else the reserved address"),
@@ -64,9 +55,9 @@ _DEVICE = record(
     on_deny_list=boolean(),
     is_local=boolean("Whether this node's own file reserves or denies it"),
     heard_ago_s=nullable(unsigned("Null if no running node has seen a renewal since it started")),
-    leases=responses.CLIENTS["properties"]["clients"],
+    leases=schema_of(replies.AnyLeases),
 )
-_DEVICES = response(devices=array(_DEVICE), total=unsigned(), nodes=responses.CLIENTS["properties"]["nodes"])
+_DEVICES = response(devices=array(_DEVICE), total=unsigned(), nodes=schema_of(replies.QueriedNodes))
 
 
 async def _schema(queries: Queries) -> Object:
@@ -75,7 +66,11 @@ async def _schema(queries: Queries) -> Object:
 
 ENDPOINTS = (
     Endpoint(
-        "GET", "/devices", devices.list_devices, "List the devices of all nodes, with both families", _DEVICES,
+        "GET",
+        "/devices",
+        devices.list_devices,
+        "List the devices of all nodes, with both families",
+        _DEVICES,
         {
             "search": string("Parts of a name, label, address or vendor", maxLength=MAX_SUBJECT, default=""),
             "show": string("Which devices", enum=list(devices.SHOWN), default="current"),
@@ -84,37 +79,22 @@ ENDPOINTS = (
             "descending": boolean("Reverse the order", default=False),
             "quick": boolean("Read only the first leases and reservations, without asking peers", default=False),
             "skip": unsigned("Rows to skip", maximum=devices.MAX_DEVICES, default=0),
-            "limit": integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE),
+            "limit": LIMIT,
         },
     ),
     Endpoint(
-        "GET", "/devices/{subject}", devices.get_device, "Get one device, and explain how it is served",
-        with_optional(record(**responses.EXPLANATION["properties"]) | {"required": []}, device=nullable(_DEVICE)),
+        "GET",
+        "/devices/{subject}",
+        devices.get_device,
+        "Get one device, and explain how it is served",
+        with_optional(
+            record(**response_of(replies.Explanation)["properties"]) | {"required": []}, device=nullable(_DEVICE)
+        ),
         {"subject": string("IP address, prefix, MAC address, DUID or name", minLength=1, maxLength=MAX_SUBJECT)},
     ),
     Endpoint("GET", "/schema", _schema, "Describe the shared settings as forms", _SCHEMA),
-    Endpoint(
-        "GET", "/config/entries", "config-entries", "Get entries of the shared configuration as text", _ENTRIES,
-        {
-            "form": _FORM | {"default": "subnet"},
-            "about": string("A network, a class name, or a device's identifiers", maxLength=2 * MAX_SUBJECT),
-        },
-    ),
-    Endpoint(
-        "PATCH", "/config/entries", "set-entry", "Add or change one entry on all nodes", responses.CHANGE,
-        body=with_optional(
-            record(form=_FORM),
-            key=string("The entry to change; omitted for a new one"),
-            values=_TEXTS | {"description": "The texts to change; an empty one restores the default"},
-            position=unsigned("Its new place among the classes or subnets"),
-            remove=boolean("Remove the entry"),
-            base_version=unsigned("Fail if the shared configuration has another version"),
-        ) | {"additionalProperties": False},
-        errors=(404, 409),
-    ),
-    Endpoint("GET", "/config/status", Queries.config_status, "List edit conflicts and overrides", _CONFIG_STATUS),
-    Endpoint(
-        "POST", "/config/resolve", "config-resolve", "Clear the edit conflicts", responses.CHANGE, errors=(409,),
-        body=with_optional(record(), keys=array(string(), "Only the conflicts of these entries")),
-    ),
-)  # fmt: skip
+    route("GET", "/config/entries", "config-entries", "Get entries of the shared configuration as text"),
+    route("PATCH", "/config/entries", "set-entry", "Add or change one entry on all nodes", 404, 409, body="closed"),
+    route("GET", "/config/status", "config-status", "List edit conflicts and overrides", via=Queries.config_status),
+    route("POST", "/config/resolve", "config-resolve", "Clear the edit conflicts", 409, body="open"),
+)

@@ -6,17 +6,20 @@ import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
+from ...control_protocol import replies
+from ...control_protocol.json_schema import JSON, Schema, array, boolean, media_type, record, string, with_optional
+from ..api import declarations
 from ..api.arguments import RequestError, bool_argument
-from .json_schema import JSON, Schema, array, boolean, media_type, string, with_optional
+from .responses import response_of
 
 MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
 MAX_QUOTED = 40  # characters of an unknown name
 MAX_IGNORED = 32  # unknown names in a response
 DRY_RUN = "dry_run"
 BASE_VERSION = "base_version"
-_DRY_RUN = boolean("Only validate, and report the changes", default=False)
+_DRY_RUN = declarations.DRY_RUN[DRY_RUN]
 _LIKE_DRY_RUN = re.compile("dry.?run", re.IGNORECASE)
 _RECEIPT = {
     DRY_RUN: boolean("Whether nothing was changed, as the request has asked"),
@@ -118,7 +121,7 @@ class Endpoint:
 
     def _fields(self, data: bytes) -> tuple[dict[str, Any], list[str]]:
         """Return the known keys of a JSON body, and the names of the others."""
-        known = [*(self.body["properties"] if self.body else ()), DRY_RUN]
+        known = list(self.whole_body["properties"]) if self.whole_body else [DRY_RUN]
         try:
             body = json.loads(data or b"{}")
         except (ValueError, RecursionError):
@@ -133,6 +136,31 @@ class Endpoint:
         if refused := [name for name in unknown if self._is_strict or _LIKE_DRY_RUN.search(name)]:
             raise RequestError(f"unknown key {refused[0][:MAX_QUOTED]!r}; supported: {', '.join(known)}")
         return {name: body[name] for name in known if body.get(name) is not None}, unknown
+
+
+def route(
+    method: str,
+    path: str,
+    name: str,
+    summary: str,
+    *errors: int,
+    via: Callable[..., Awaitable[Any]] | None = None,
+    body: Literal["open", "closed"] | None = None,
+) -> Endpoint:
+    """Derive an endpoint from the declaration of the command ``name``.
+
+    The arguments that the path does not name are in the query, or in a JSON ``body``, which refuses unknown keys if
+    it is "closed". ``via``: a method of ``Queries`` that caches the command's replies, or joins their pages.
+    """
+    command = declarations.COMMANDS[name]
+    parameters, schema = dict(command.arguments), None
+    if body is not None:
+        fields = {key: parameters.pop(key) for key in command.arguments if f"{{{key}}}" not in path}
+        schema = record(**fields) | {"required": [key for key in command.required if key in fields]}
+        if body == "closed":
+            schema["additionalProperties"] = False
+    response = response_of(getattr(replies, command.reply))
+    return Endpoint(method, path, via or name, summary, response, parameters, schema, errors)
 
 
 def _with_receipt(schema: Schema) -> Schema:

@@ -6,9 +6,9 @@ from http import HTTPStatus
 from typing import Any
 
 from ... import __version__
+from ...control_protocol.json_schema import Schema, media_type
 from .endpoint import Endpoint
-from .json_schema import Schema, media_type
-from .responses import ERROR
+from .responses import Error, schema_of
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
 
 
@@ -62,7 +62,9 @@ def _content(text: str, schema: Schema) -> dict[str, Any]:
 
 def _errors(*codes: int) -> dict[str, Any]:
     of_any_request = (400, 401, 403, 408, 413, 421, 431, 503)
-    return {str(code): _content(HTTPStatus(code).phrase, ERROR) for code in sorted({*of_any_request, *codes})}
+    return {
+        str(code): _content(HTTPStatus(code).phrase, schema_of(Error)) for code in sorted({*of_any_request, *codes})
+    }
 
 
 def _extract_components(value: Any, schemas: dict[str, Schema]) -> Any:

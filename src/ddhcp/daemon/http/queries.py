@@ -28,7 +28,8 @@ from ...control_protocol.client_search import (
     with_vendor,
 )
 from ..api.arguments import RequestError
-from ..api.commands import API_VERSION, LEASE_STATES, MAX_PAGE
+from ..api.commands import API_VERSION
+from ..api.declarations import LEASE_STATES, MAX_PAGE
 from ..api.host_arguments import device_argument
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents

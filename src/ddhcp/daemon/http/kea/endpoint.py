@@ -8,10 +8,10 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from ....control_protocol.json_schema import JSON
 from ...api.arguments import RequestError
 from ...api.request_queue import Busy
 from ..access import CALLER
-from ..json_schema import JSON
 from ..queries import Object, Queries, Unavailable
 from .commands import CHANGING, READING, SERVICE
 from .wire import Result, reply, unsupported

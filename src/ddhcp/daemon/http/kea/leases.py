@@ -9,7 +9,7 @@ from typing import Final
 
 from ....control_protocol.client_search import FIRST_CURSORS
 from ...api.arguments import Arguments, RequestError, address_argument, mac_argument
-from ...api.commands import MAX_PAGE
+from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, ROWS_PER_STEP, Object, Queries
 from .subnets import Subnets
 from .wire import MAX_U32, listing, not_found, octets_argument, reply, text_argument, u32_argument

@@ -8,7 +8,7 @@ from typing import Final
 
 from ....control_protocol.client_search import FIRST_CURSORS
 from ...api.arguments import Arguments
-from ...api.commands import MAX_PAGE
+from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, Object, Queries
 from .leases import collect
 from .subnets import Subnets

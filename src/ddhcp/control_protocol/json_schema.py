@@ -52,3 +52,15 @@ def either(*schemas: Schema) -> Schema:
 def nullable(schema: Schema) -> Schema:
     """Extend a JSON Schema to allow null as well."""
     return either(schema, {"type": "null"}) if "title" in schema else schema | {"type": [schema["type"], "null"]}
+
+
+class Keywords:
+    """Keywords of JSON Schema in ``Annotated``. A dictionary would not do, as a union must hash its members."""
+
+    def __init__(self, **schema: object) -> None:
+        self.schema = schema
+
+
+def one_of(*values: str) -> Keywords:
+    """Limit an annotated string to these values."""
+    return Keywords(enum=list(values))

@@ -1,0 +1,768 @@
+"""The replies to the management commands. Within an API version, keys are only added.
+
+mypy checks the daemon and ``ddhcpctl`` against these types, and the OpenAPI document derives from them. In
+``Annotated``, a string describes the value.
+
+Every reply also has the key "api". An older daemon lacks the newer keys, so ``ddhcpctl`` reads those with ``get``.
+Only the HTTP server needs this module at run time; to save memory, the others import it under ``TYPE_CHECKING``.
+"""
+
+from typing import Annotated, Any, NotRequired, TypedDict
+
+from .classic_responses import STATE_NAMES
+from .json_schema import Keywords, one_of
+from .protocol import MAX_OPTION_CODE
+
+Count = Annotated[int, Keywords(minimum=0)]
+Positive = Annotated[int, Keywords(minimum=1)]
+UnixTime = Annotated[float, "Unix time"]
+Identifier = Annotated[str, "Stable identifier"]
+Hexadecimal = Annotated[str, "Hexadecimal"]
+Ipv4 = Annotated[str, Keywords(format="ipv4")]
+Mac = Annotated[str, "MAC address"]
+Leased6 = Annotated[str, "IPv6 address, or delegated prefix with its length"]
+Label = Annotated[str | None, "The operator's label of the device; free text"]
+NodeId = Annotated[str, "Node ID; zeros if unknown", Keywords(pattern="^[0-9a-f]{16}$")]
+NodeName = Annotated[str | None, "Node name"]
+NodeAddress = Annotated[str | None, "The node's address on the server link"]
+ReachedAt = Annotated[str | None, "Where messages to the peer are sent now"]
+Instance = Annotated[str, "Changes at each start of the daemon, when event numbers restart too"]
+Wait = Annotated[Count, "Time for which this node avoids free addresses on which unknown leases may run"]
+Health = Annotated[str, one_of("ok", "warning", "failing")]
+Counters = Annotated[dict[str, int], "All counters"]
+OptionCode = Annotated[Positive, "DHCP option code", Keywords(maximum=MAX_OPTION_CODE)]
+Texts = Annotated[
+    dict[str, Any], "The text of each field; for a table of options, an object with the text of each option"
+]
+
+
+class NamedNode(TypedDict):
+    name: NodeName
+    address: NodeAddress
+
+
+# --- status and check -----------------------------------------------------------------------------
+
+
+class Problem(TypedDict):
+    name: Identifier
+    level: Annotated[str, one_of("warning", "failing")]
+    text: Annotated[str, "Cause and remedy"]
+    summary: Annotated[str, "The text without client data"]
+
+
+class StartWait(TypedDict):
+    reason: Annotated[str, "Why the node has no addresses yet", one_of("learning", "claiming")]
+    seconds: Annotated[float, "Expected remaining time"]
+
+
+class PoolSize(TypedDict):
+    network: str
+    addresses: Count
+    block_size: Count
+    blocks: Count
+
+
+class BlockCounts(TypedDict):
+    free: Count
+    tentative: Count
+    claimed: Count
+    claiming: Count
+    ours: Count
+    blocked: Count
+
+
+class LeaseCounts(TypedDict):
+    leased: Count
+    offered: Count
+    free: Count
+    remembered: Count
+    waiting: Count
+
+
+class PeerCounts(TypedDict):
+    known: Count
+    ddhcp: Count
+    classic: Count
+
+
+class AddressCounts(TypedDict):
+    subnets: Count
+    size: Count
+    used: Count
+    free: Count
+
+
+class Usage(TypedDict):
+    size: Annotated[Count, "Assignable addresses"]
+    used: Annotated[Count, "Addresses in use on all nodes"]
+    free: Count
+    free_here: Annotated[Count, "Free addresses that this node can lease without its peers"]
+
+
+class Status6(TypedDict):
+    subnets: Count
+    addresses: Usage
+    prefixes: Usage
+    leases: LeaseCounts
+    interfaces: Annotated[list[str], "Where DHCPv6 is served"]
+    routes: Annotated[Count, "Routes to delegated prefixes that this node keeps"]
+
+
+class ReplicaPeer(NamedNode):
+    state: Annotated[str, one_of("up", "unreachable", "down")]
+    silent_s: Annotated[Count, "Seconds since the peer's last message"]
+    partner: Annotated[bool, "Whether the peer serves the same clients"]
+    on_client_link: Annotated[bool, "Whether the peer is reachable only on the client network"]
+    reached_at: ReachedAt
+    phase: Annotated[
+        str, "Failover state", one_of("normal", "interrupted", "stopped", "partner-down", "unconfirmed", "recovering")
+    ]
+    meaning: Annotated[str, "What the failover state means for clients"]
+    ends_s: Annotated[Count | None, "Time until the state, or the wait in it, ends by itself"]
+    at_end: Annotated[str | None, "What happens after ends_s"]
+    command: Annotated[str | None, "The command that helps if the peer is off"]
+
+
+class Redundancy(TypedDict):
+    leases: Annotated[Count, "Active leases stored on this node, replicas included"]
+    unreplicated: Annotated[Count, "Leases stored on fewer reachable nodes than intended"]
+    leases6: Annotated[Count, "Active DHCPv6 leases stored on this node, replicas included"]
+    unreplicated6: Annotated[Count, "DHCPv6 leases stored on fewer reachable nodes than intended"]
+    peers: Annotated[list[ReplicaPeer], "Peers that share leases with this node"]
+    recovering_s: Annotated[Count, "Time until this node allocates again after losing data"]
+    wait_s: Wait
+    lease_cap_s: Annotated[Count | None, "Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes"]
+
+
+class SubnetCounts(TypedDict):
+    redundant: Count
+    unproven: Count
+    single: Count
+    none: Count
+
+
+class Registry(TypedDict):
+    is_away: Annotated[bool, "Whether etcd is unreachable"]
+    away_s: Annotated[Count, "Duration of the outage"]
+    left_s: Annotated[Count, "Time until this node's claims expire in etcd"]
+    nodes: Annotated[Count, "Other registered nodes"]
+
+
+class Times(TypedDict):
+    tentative_timeout_s: Count
+    block_timeout_s: Count
+    lease_time_s: Count
+
+
+class Claiming(TypedDict):
+    prefers: Annotated[str, one_of("safety", "availability")]
+    only_own_share: bool
+    orphans: Count
+    held: Count
+
+
+class SwarmKey(TypedDict):
+    id: Annotated[str, "Fingerprint of the swarm key"]
+    mode: str
+
+
+class ConfigState(TypedDict):
+    enabled: Annotated[bool, "Whether this node uses the shared configuration"]
+    editable: Annotated[bool, "Whether this node can change the shared configuration"]
+    version: Count
+    changed_at: UnixTime | None
+    changed_by: NodeName
+    entries: Count
+    overridden: Annotated[Count, "Entries that this node's file overrides"]
+    conflicts: Annotated[Count, "Edits that lost to concurrent ones"]
+
+
+class KeyAndConfig(TypedDict):
+    key: SwarmKey | None
+    config: ConfigState
+
+
+class Status(NamedNode, KeyAndConfig):
+    version: str
+    build: Annotated[str, one_of("compiled", "pure Python")]
+    instance: Instance
+    started_at: UnixTime
+    uptime_s: Count
+    node_id: NodeId
+    health: Health
+    problems: list[Problem]
+    learning: bool
+    waits: StartWait | None
+    stopping: bool
+    server_interface: str
+    server_link: Annotated[str, one_of("up", "down")]
+    client_interfaces: list[str]
+    clients_missing: Annotated[list[str], "Client interfaces that are not served"]
+    store: Annotated[str, one_of("sqlite", "memory")]
+    store_error: str | None
+    pool: PoolSize
+    blocks: BlockCounts
+    leases: Annotated[LeaseCounts, "In this node's own blocks"]
+    peers: PeerCounts
+    addresses: AddressCounts
+    ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
+    redundancy: Redundancy
+    subnet_redundancy: SubnetCounts
+    registry: Registry | None
+    promise_margin_s: Annotated[float | None, "Time until this node's first claim expires unless refreshed"]
+    times: Times
+    spare_leases: Count
+    replicas: Annotated[Count, "Configured number of replicas"]
+    claiming: Claiming
+    latest_event: Count
+    statistics: Counters
+
+
+class Statistics(TypedDict):
+    statistics: Counters
+
+
+class SubnetServer(TypedDict):
+    name: str
+    state: Annotated[str, one_of("proven", "unproven", "unreached", "silent", "not-serving", "absent", "unready")]
+    evidence: Annotated[str | None, '"clients" or "check"']
+    age_s: Annotated[Count | None, "Age of the evidence"]
+    relay: Annotated[str | None, "The relay agent whose messages do not reach the server"]
+
+
+class SubnetRedundancy(TypedDict):
+    state: Annotated[
+        str, "unused: the subnet has nothing to lease", one_of("redundant", "unproven", "single", "none", "unused")
+    ]
+    proven: Annotated[Count, "Servers that clients' messages demonstrably reach"]
+    possible: Annotated[Count, "Those, and the servers without evidence either way"]
+    text: Annotated[str, "Cause and remedy; empty if the subnet is redundant or unused"]
+    servers: list[SubnetServer]
+
+
+class CheckedServer(TypedDict):
+    name: str
+    state: Annotated[str, one_of("checked", "no-answer", "absent")]
+
+
+class CheckedSubnet(TypedDict):
+    network: str
+    name: str
+    redundancy: SubnetRedundancy
+
+
+class Check(TypedDict):
+    result: Health
+    servers: list[CheckedServer]
+    servers_left_out: Annotated[Count, "In a large swarm only the failover partners take part"]
+    subnets: list[CheckedSubnet]
+    findings: list[Problem]
+
+
+# --- blocks ---------------------------------------------------------------------------------------
+
+
+class Block(TypedDict):
+    index: Count
+    first: Annotated[Ipv4, "First address"]
+    last: Annotated[Ipv4, "Last address"]
+    state: Annotated[Count, Keywords(maximum=len(STATE_NAMES) - 1)]
+    state_name: Annotated[str, one_of(*STATE_NAMES)]
+    owner: NodeId
+    owner_address: NodeAddress
+    owner_name: NodeName
+    claim_count: Annotated[int, "Inquiries that this node has sent in order to claim the block"]
+    offered: Annotated[int | None, "Offered addresses; null in a peer's block"]
+    leased: Annotated[int | None, "Leased addresses; null in a peer's block"]
+    timeout_s: Annotated[Count, "Time until the state expires"]
+    service: Annotated[str | None, "What this node does in the block; null if it does not store it"]
+    reason: Annotated[str | None, "The authority state behind that, such as normal or syncing"]
+
+
+class Blocks(TypedDict):
+    blocks: list[Block]
+    next: Annotated[int | None, 'Value of "after" for the next page']
+
+
+class MapOwner(NamedNode):
+    node_id: NodeId
+    self: bool
+
+
+class Map(TypedDict):
+    first: Annotated[int, "First block of the window"]
+    end: Annotated[int, "First block after the window"]
+    cell_size: Annotated[int, "Blocks per cell"]
+    owners: list[MapOwner]
+    cells: Annotated[list[list[Any]], "Non-empty cells as [cell number, [[index in owners, state, blocks], ...]]"]
+    next: Annotated[int | None, "First missing block if the map is incomplete"]
+
+
+# --- leases ---------------------------------------------------------------------------------------
+
+
+class Binding(TypedDict):
+    address: Ipv4
+    mac: Annotated[Mac, Keywords(pattern="^([0-9A-F]{2}:){5}[0-9A-F]{2}$")]
+    client_id: Annotated[str | None, "Client identifier in hexadecimal"]
+    block: Annotated[Count, "Block index"]
+
+
+class Client6(TypedDict):
+    duid: Annotated[str, "DUID in hexadecimal, with colons"]
+    mac: Annotated[str | None, "MAC address, if the frame or a relay agent has told it"]
+
+
+class Holding6(Client6):
+    address: Leased6
+    type: Annotated[str, one_of("address", "prefix")]
+
+
+class Binding6(Holding6):
+    iaid: Count
+
+
+class LeaseFields(TypedDict):
+    hostname: Annotated[str | None, "Host name; untrusted text"]
+    state: Annotated[str, one_of("offered", "leased", "kept", "released", "expired", "declined")]
+    expires_in_s: Annotated[int, "Time until expiry; negative once expired"]
+    at: Annotated[str | None, "Address of the node where the client last renewed; null for this node"]
+    at_name: NodeName
+    lessor: Annotated[str | None, "Address of the node that owns the lease; null for this node"]
+    lessor_name: NodeName
+    node: Annotated[str | None, "Name or address of the node that serves the client"]
+    there_s: Annotated[Count | None, "Time since the client arrived at that node"]
+    heard_ago_s: Annotated[Count | None, "Time since the last renewal"]
+    reserved: Annotated[bool, "Whether the address is reserved for a host"]
+    maker: NotRequired[Annotated[str | None, "Device vendor; only in swarm-wide client lists"]]
+    label: NotRequired[Label]
+
+
+class Lease(Binding, LeaseFields):
+    pass
+
+
+class Lease6(Binding6, LeaseFields):
+    pass
+
+
+AnyLease = Lease | Lease6
+AnyLeases = Annotated[list[AnyLease], "Lease6 only if the request has asked for IPv6"]
+
+
+class MissingNode(NamedNode):
+    why: Identifier
+
+
+class QueriedNodes(TypedDict):
+    asked: Annotated[Count, "Peers queried"]
+    waiting: Annotated[Count, "Peers that are still replying"]
+    missing: Annotated[list[MissingNode], "Peers with missing or stale data"]
+    missing_left_out: Count
+    taken_over: Annotated[Count, "Missing peers that are declared down or retired"]
+    too_many_clients: Annotated[bool, "Whether the list is truncated"]
+
+
+class Leases(TypedDict):
+    leases: AnyLeases
+    next: Annotated[str | None, 'Value of "after" for the next page']
+    family: NotRequired[Annotated[int, "6 in a list of DHCPv6 leases"]]
+    nodes: NotRequired[Annotated[QueriedNodes, 'With "everywhere"']]
+    count: NotRequired[Annotated[Count, 'With "count"']]
+    states: NotRequired[Annotated[dict[str, int], 'With "count": the leases by state']]
+    left_out: NotRequired[Annotated[Count, 'The leases beyond "up_to"']]
+
+
+class Released4(TypedDict):
+    released: Ipv4
+    mac: Mac
+
+
+class Released6(Client6):
+    released: Leased6
+
+
+Released = Released4 | Released6
+
+
+class Period(TypedDict):
+    began_at: Annotated[int, "Unix time"]
+    heard_at: Annotated[int, "Unix time of the last persisted renewal"]
+    ended_at: Annotated[int | None, "Unix time; null if no end was recorded"]
+    node: Annotated[str | None, "Node that served the client"]
+    hostname: Annotated[str | None, "The client's host name"]
+    circuit_id: Annotated[str | None, "The relay's circuit ID, as text or in hexadecimal"]
+    remote_id: Annotated[str | None, "The relay's remote ID, as text or in hexadecimal"]
+
+
+class Past(Period):
+    address: Ipv4
+    mac: Mac
+
+
+class Past6(Period, Holding6):
+    pass
+
+
+class History(TypedDict):
+    kept_s: Annotated[Count, "Retention time on this node"]
+    history: list[Past]
+    history6: list[Past6]
+    silent: Annotated[list[str], "Peers that did not reply"]
+
+
+class DecisionFields(TypedDict):
+    ago_s: Annotated[float, "Time since the last occurrence", Keywords(minimum=0)]
+    times: Annotated[Positive, "Consecutive occurrences"]
+    message: Annotated[str, "DHCP message type, or RENEWLEASE if a peer forwarded the request"]
+    outcome: str
+    reason: Annotated[str, "Stable identifier; may be empty"]
+    why: Annotated[str, "Human-readable reason"]
+
+
+class Decision(DecisionFields):
+    mac: Mac
+    address: Ipv4 | None
+
+
+class Decision6(DecisionFields, Client6):
+    iaid: Count
+    address: Leased6 | None
+
+
+class LocalExplanation(TypedDict):
+    because: Annotated[list[str], "Human-readable sentences"]
+    decisions: Annotated[list[Decision], "Recent decisions, oldest first"]
+    decisions6: NotRequired[list[Decision6]]
+    lease: Lease | None
+    block: Block | None
+
+
+class Explanation(LocalExplanation):
+    clients: Annotated[list[Lease], "Matching leases on all nodes"]
+    clients6: Annotated[list[Lease6], "Matching DHCPv6 leases on all nodes"]
+
+
+# --- peers and this node --------------------------------------------------------------------------
+
+
+class Peer(NamedNode):
+    reached_at: ReachedAt
+    node_id: NodeId
+    state: Annotated[
+        str,
+        "silent: its messages are overdue. unheard: known only through other peers",
+        one_of("up", "silent", "stopped", "unheard"),
+    ]
+    kind: Annotated[str, one_of("ddhcp", "classic", "unknown")]
+    software: Annotated[str | None, "Reported software and version; untrusted text"]
+    heard_ago_s: Annotated[float | None, "Seconds since the peer's last message"]
+    refresh_s: Annotated[float | None, "Mean interval between the peer's block announcements"]
+    refreshes: Count
+    loss: Annotated[float | None, "Estimated fraction of the peer's announcements that were lost"]
+    has_key: Annotated[bool, "Whether the peer's messages are authenticated with the swarm key"]
+
+
+class Peers(TypedDict):
+    peers: list[Peer]
+    left_out: Count
+
+
+class PeerDown(NamedNode):
+    already_down: bool
+    lead_time_s: Annotated[Count, "Configured lead time"]
+    wait_s: Wait
+    needs: list[Annotated[str, "A missing partner that must be back or declared down before the takeover"]]
+
+
+class WaitsEnded(TypedDict):
+    ended_s: Annotated[Count, "What was left of the longest wait"]
+
+
+class Draining(TypedDict):
+    draining: bool
+    blocks: Annotated[int, "Blocks to hand over"]
+    takers: Annotated[int, "Eligible peers"]
+
+
+class Reloaded(TypedDict, total=False):
+    applied: Annotated[list[str], "The changed settings that are in force now"]
+    needs_restart: list[str]
+
+
+class Event(TypedDict):
+    seq: Annotated[Positive, "Sequence number"]
+    time: UnixTime
+    level: Annotated[str, one_of("info", "warning", "error", "critical")]
+    event: Annotated[str, "Event name, as in the log"]
+    fields: Annotated[dict[str, Any], "Details; values may be untrusted text"]
+
+
+class Events(TypedDict):
+    instance: Instance
+    events: list[Event]
+    missed: Annotated[Count, "Requested events that are no longer buffered"]
+    latest: Annotated[Count, "Latest sequence number"]
+
+
+# --- options and subnets --------------------------------------------------------------------------
+
+
+class Option(TypedDict):
+    code: OptionCode
+    value: Hexadecimal
+
+
+class Option6(TypedDict):
+    code: Count
+    value: Hexadecimal
+
+
+EffectiveOption = TypedDict(
+    "EffectiveOption",
+    {
+        "code": OptionCode,
+        "value": Annotated[str, "Hexadecimal; empty if suppressed"],
+        "from": Annotated[str, "Origin of the value"],
+    },
+)
+
+
+class NetworkOptions(TypedDict):
+    interface: str
+    network: str
+    options: list[EffectiveOption]
+
+
+class NetworkOptions6(TypedDict):
+    network: str
+    lease_time_s: Count
+    options: list[Option6]
+
+
+class Options(TypedDict):
+    lease_time_s: Positive
+    lease_times: Annotated[dict[str, int], "Seconds by served subnet, which may override lease_time_s"]
+    options: list[Option]
+    networks: Annotated[list[NetworkOptions], "Effective options of each client network"]
+    networks6: Annotated[list[NetworkOptions6], "Effective DHCPv6 options of each IPv6 subnet"]
+
+
+class SubnetLists(TypedDict):
+    network: str
+    ranges: list[Annotated[str, "FIRST-LAST"]]
+    dns_servers: list[Annotated[str, "An address of the subnet's family"]]
+    relays: list[Annotated[str, "Address or network of relay agents"]]
+
+
+class SubnetFields(SubnetLists, Usage):
+    name: str | None
+    reservations: Count
+    lease_time_s: Annotated[Count, "4294967295 means infinite"]
+    interfaces: list[str]
+    servers: Annotated[list[str], "Nodes that serve the subnet"]
+    redundancy: SubnetRedundancy
+
+
+class Subnet(SubnetFields):
+    routers: list[Ipv4]
+
+
+class PrefixPool(Usage):
+    prefix: str
+    length: Annotated[Count, "Of the delegated prefixes"]
+
+
+class Subnet6(SubnetFields):
+    prefix_pools: list[PrefixPool]
+
+
+class Subnets(TypedDict):
+    subnets: list[Subnet]
+    subnets6: list[Subnet6]
+
+
+class SubnetSettings(SubnetLists):
+    routers: list[Ipv4]
+    lease_time: str | None
+    local: Annotated[list[str], "Fields set in this node's file"]
+
+
+# --- the shared configuration ---------------------------------------------------------------------
+
+
+class ChangedEntry(TypedDict):
+    key: str
+    before: str | None
+    after: str | None
+
+
+class ChangeCounts(TypedDict):
+    added: Count
+    changed: Count
+    removed: Count
+
+
+class Difference(TypedDict):
+    version: Annotated[Count, "Version of the shared configuration"]
+    changes: list[ChangedEntry]
+    changes_left_out: Count
+    counts: ChangeCounts
+
+
+class ConfirmedNode(NamedNode):
+    note: Annotated[str | None, "Human-readable detail"]
+
+
+class UnconfirmedNode(ConfirmedNode):
+    why: Identifier
+
+
+class Confirmations(TypedDict):
+    confirmed: list[ConfirmedNode]
+    unconfirmed: list[UnconfirmedNode]
+
+
+class AffectedLease(TypedDict):
+    address: str
+    client: Annotated[str | None, "Untrusted text"]
+
+
+class Change(Difference, total=False):
+    superseded: Annotated[list[str], "Keys that a concurrent change overwrote"]
+    nodes: Annotated[Confirmations, "Absent after a dry run"]
+    warning: Annotated[str, "What the absence of a partner means for the change"]
+    clients_affected: Annotated[Count, "Running leases whose address the change takes away"]
+    affected: Annotated[list[AffectedLease], "The first of those leases"]
+
+
+class ConfigApplied(Change, total=False):
+    ignored: Annotated[list[str], "Local settings, which are never shared"]
+    kept: Annotated[Count, "Entries kept although the document omits them"]
+
+
+class LoggedChange(Difference):
+    at: UnixTime
+    by: Annotated[str | None, 'A UNIX user, or an HTTP caller: "token NAME" or "PERSON (token NAME)"']
+    node: Annotated[str, "Where the change was made"]
+    command: str | None
+
+
+class ChangeLog(TypedDict):
+    version: Annotated[Count, "Current version of the shared configuration"]
+    log: Annotated[list[LoggedChange], "Newest first"]
+
+
+class Config(TypedDict):
+    toml: str
+    version: Count
+    local_only: Annotated[Count, "Omitted entries of this node's file"]
+
+
+class Entry(TypedDict):
+    key: str
+    values: Texts
+    local: Annotated[Texts, "The same for this node's own file, which takes precedence"]
+    why_not: Annotated[str | None, "Why the entry is not fully in force on this node"]
+
+
+class Entries(TypedDict):
+    version: Count
+    entries: list[Entry]
+    left_out: Count
+
+
+class InactiveEntry(TypedDict):
+    key: str
+    why: str
+
+
+class Edit(TypedDict):
+    node: str
+    at: Annotated[Count, "Unix time"]
+    value: str | None
+
+
+class Conflict(TypedDict):
+    key: str
+    winner: Edit
+    loser: Edit
+
+
+class ConfigStatus(KeyAndConfig):
+    nodes: Confirmations
+    inactive: Annotated[list[InactiveEntry], "Entries that are not in force on this node"]
+    conflicts: list[Conflict]
+
+
+# --- reservations ---------------------------------------------------------------------------------
+
+
+class HostFields(TypedDict):
+    address: Ipv4 | None
+    address6: Annotated[str | None, Keywords(format="ipv6")]
+    prefix: Annotated[str | None, "The prefix to delegate"]
+    deny: bool
+    label: Label
+    subnets: Annotated[list[str], "That of the IPv4 address, or else those to which the reservation is limited"]
+    boot_file: str | None
+    next_server: Annotated[str | None, "IPv4 address of the boot server"]
+    server_name: Annotated[str | None, "Host name of the boot server"]
+    classes: Annotated[list[str], "Client classes that the host belongs to"]
+    options: Annotated[dict[str, Any], "All of the host's own DHCP options, by name or code"]
+
+
+class Host(HostFields):
+    name: str
+    hostname: str | None
+    macs: list[Mac]
+    duids: list[str]
+    client_ids: list[str]
+    circuit_ids: list[str]
+    shared: bool
+
+
+class Hosts(TypedDict):
+    hosts: Annotated[list[Host], "Reservations in force on this node"]
+
+
+class SharedHost(HostFields):
+    mac: Mac
+    name: str | None
+    device_name: Annotated[str | None, "The name that the device had when it was reserved"]
+    in_force: bool
+    why_not: Annotated[str | None, "Why this node ignores the reservation"]
+
+
+class SharedHosts(TypedDict):
+    shared: Annotated[list[SharedHost], "Reservations shared by all nodes"]
+
+
+class BlockingLease(TypedDict):
+    address: Ipv4
+    mac: Mac
+    hostname: str | None
+    expires_in_s: int
+
+
+class HostChange(Change, SharedHosts):
+    blocked_by: NotRequired[BlockingLease | None]
+
+
+class Held(TypedDict):
+    held: Annotated[list[Ipv4], "Addresses that an operator withholds from allocation"]
+    held6: Annotated[list[Leased6], "The same for DHCPv6"]
+
+
+class DeniedDevice(TypedDict):
+    mac: Mac
+    shared: Annotated[bool, "False if it comes from this node's file"]
+    name: Annotated[str | None, "The device's name"]
+    label: Label
+
+
+class Reservations(Hosts, SharedHosts, Held):
+    left_out: Count
+    denied: list[DeniedDevice]
+    next: Annotated[int | None, 'Value of "skip" for the next page']

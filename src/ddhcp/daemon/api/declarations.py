@@ -1,0 +1,268 @@
+"""Each management command with its arguments and its reply.
+
+Requests on every transport are validated against this table, and the HTTP endpoints and the OpenAPI document derive
+from it. The daemon imports it at the first request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from ...control_protocol.ipv6_subjects import MAX_SUBJECT
+from ...control_protocol.json_schema import Schema, array, boolean, integer, ipv4, mapping, nullable, string, unsigned
+from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MAX_REQUEST, MIN_OPTION_CODE
+from ...core.state.lease import LeaseState
+from ...settings import dhcp, labels
+from ...settings.value_types import MAX_TEXT
+from ...swarm import MAX_NAME_BYTES
+from .arguments import MAX_NUMBER, MAX_SEARCH, Arguments, RequestError, bool_argument, int_argument, string_argument
+from .forms.fields import FORMS
+
+DEFAULT_PAGE: Final = 200
+MAX_PAGE: Final = 1000  # rows in one answer: some 200 kB of JSON, encoded in about 5 ms
+MAX_CELLS: Final = 4096  # per block map
+MAX_BLOCKS: Final = 1 << 32
+LEASE_STATES: Final = tuple(state.value for state in LeaseState)
+_ENVELOPE: Final = ("command", "by")  # the transport sets "by" to the user, for the change log
+
+
+class Command(NamedTuple):
+    """The interface of one command."""
+
+    reply: str  # a type in ``control_protocol.replies``; by name, as only the HTTP server loads that module
+    arguments: Mapping[str, Schema] = {}
+    socket_only: Mapping[str, Schema] = {}  # further arguments, which HTTP does not offer
+    required: tuple[str, ...] = ()
+
+    def read(self, request: Arguments) -> dict[str, Any]:
+        """Return a request's declared arguments, with the defaults. Raises :class:`RequestError`.
+
+        Null means absent. Other arguments are dropped, as they may come from a newer ``ddhcpctl``.
+        """
+        found = {name: request[name] for name in _ENVELOPE if name in request}
+        for name, schema in (*self.arguments.items(), *self.socket_only.items()):
+            is_absent = request.get(name) is None or ("enum" in schema and request[name] == "")
+            if name in self.required or not is_absent:
+                found[name] = _checked(request, name, schema)
+            elif "default" in schema:
+                found[name] = schema["default"]
+        return found
+
+
+def _checked(request: Arguments, name: str, schema: Schema) -> object:
+    match schema:
+        case {"enum": choices}:
+            if str(request.get(name)) not in choices:
+                raise RequestError(f'"{name}" must be one of {", ".join(choices)}')
+            return str(request[name])
+        case {"type": "integer"}:
+            return int_argument(request, name, None, schema["maximum"], schema["minimum"])
+        case {"type": "boolean"}:
+            return bool_argument(request, name)
+        case {"type": "string"}:
+            return string_argument(request, name, schema.get("maxLength", MAX_TEXT))
+    # Lists, tables and settings have several spellings. The settings' parser knows those, and names the faulty item.
+    return request.get(name)
+
+
+LIMIT: Final = integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE)
+STATE: Final = string("Only leases in this state", enum=list(LEASE_STATES))
+DEVICE: Final = {"mac": string("MAC address or DUID", maxLength=MAX_SUBJECT)}
+DRY_RUN: Final = {"dry_run": boolean("Only validate, and report the changes", default=False)}
+EDIT: Final = {
+    "base_version": unsigned("Refuse the change unless this is the current version", maximum=MAX_NUMBER),
+    **DRY_RUN,
+}
+_ALL = LIMIT | {"default": MAX_PAGE}
+_ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
+_MAC = {"mac": string("MAC address")}
+_CODE = {"code": integer("DHCP option code", minimum=MIN_OPTION_CODE, maximum=MAX_OPTION_CODE)}
+_SUBJECT = {
+    "subject": string(
+        "IP address, delegated prefix, MAC address, DUID or host name", minLength=1, maxLength=MAX_SUBJECT
+    )
+}
+_NETWORK = {"network": string("CIDR notation", maxLength=MAX_SEARCH, examples=["10.0.0.0/20"])}
+_PEER = {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}
+_SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
+_DOCUMENT = {"toml": string(maxLength=MAX_REQUEST), "source": string("File name for error messages")}
+_FORM = string("The kind of entry", enum=list(FORMS))
+_DEVICE_NAME = {"device_name": string("The device's host name in a lease on another node")}
+_LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PAGE, default=MAX_PAGE)}
+
+COMMANDS: Final[Mapping[str, Command]] = {
+    "status": Command("Status"),
+    "check": Command("Check"),
+    "statistics": Command("Statistics"),
+    "blocks": Command(
+        "Blocks", {"after": unsigned("First block index", maximum=MAX_BLOCKS, default=0), "limit": LIMIT}
+    ),
+    "map": Command(
+        "Map",
+        {
+            "first": unsigned("First block of the window", maximum=MAX_BLOCKS),
+            "count": integer("Blocks in the window", minimum=1, maximum=MAX_BLOCKS),
+            "cells": integer("Maximum number of cells", minimum=1, maximum=MAX_CELLS, default=MAX_CELLS),
+        },
+        socket_only={"after": unsigned('The "next" of the previous part', maximum=MAX_BLOCKS)},
+    ),
+    "leases": Command(
+        "Leases",
+        {
+            "search": string("Part of an address, MAC address, DUID or host name", maxLength=MAX_SUBJECT, default=""),
+            "family": string("IPv4 leases, or DHCPv6 leases, which come in no order", enum=["4", "6"], default="4"),
+            "state": STATE,
+            "copies": boolean("List the replicas of peers' leases instead", default=False),
+            "after": string('First IPv4 address, or the "next" of the previous page', maxLength=MAX_SEARCH),
+            "limit": LIMIT,
+        },
+        socket_only={
+            "everywhere": boolean("List the leases of all nodes; the following arguments need this", default=False),
+            "count": boolean("Only count the leases", default=False),
+            "about": string("Only the leases of this device", maxLength=MAX_SUBJECT, default=""),
+            "up_to": string("Only count the DHCPv6 leases above this address", maxLength=MAX_SUBJECT, default=""),
+        },
+    ),
+    "release": Command(
+        "Released",
+        {
+            **_ADDRESS,
+            "mac": string("Only if this MAC address holds the lease", maxLength=MAX_SEARCH),
+            "client_id": string("Only if this client identifier holds the lease; empty for none", maxLength=510),
+            "duid": string("Only if this DUID holds the DHCPv6 lease", maxLength=MAX_SUBJECT),
+            **DRY_RUN,
+        },
+    ),
+    "history": Command(
+        "History",
+        {**_SUBJECT, "at": unsigned("Only leases valid at this Unix time", maximum=MAX_NUMBER)},
+        socket_only={"until": unsigned('The end of a span that begins with "at"', maximum=MAX_NUMBER)},
+        required=("subject",),
+    ),
+    "explain": Command("LocalExplanation", _SUBJECT, required=("subject",)),
+    "peers": Command("Peers", {"limit": _ALL}),
+    "events": Command(
+        "Events", {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": LIMIT}
+    ),
+    "options": Command("Options"),
+    "set-option": Command(
+        "Options",
+        {
+            **_CODE,
+            "value": string("Hexadecimal", maxLength=2 * MAX_OPTION_LEN, pattern="^([0-9a-fA-F]{2}){0,255}$"),
+            **DRY_RUN,
+        },
+        required=("code", "value"),
+    ),
+    "remove-option": Command("Options", _CODE | DRY_RUN, required=("code",)),
+    "reservations": Command(
+        "Reservations",
+        {"skip": unsigned("Rows to skip", maximum=MAX_NUMBER, default=0), "limit": _ALL},
+        socket_only={"about": string("An address, a device or a name", maxLength=MAX_SUBJECT, default="")},
+    ),
+    "reserve": Command("Held", _ADDRESS | DRY_RUN),
+    "unreserve": Command("Held", _ADDRESS | DRY_RUN),
+    "reserve-host": Command(
+        "HostChange",
+        {
+            **DEVICE,
+            "address": string("IPv4 address, IPv6 address or prefix; the other kinds are unchanged"),
+            "name": string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
+            "label": string("Free text for people; alone, it creates no reservation", maxLength=labels.MAX_LENGTH),
+            "subnet": _SUBNET,
+            "boot_file": nullable(string()),
+            "next_server": nullable(string("IPv4 address of the boot server")),
+            "server_name": nullable(string("Host name of the boot server")),
+            "classes": array(string(), "Client classes that the host belongs to"),
+            "options": mapping("All of the host's own DHCP options, by name or code"),
+            "set_options": mapping("Options to set beside the others; null removes one"),
+            "only": string("Fail rather than overwrite (new) or create (existing)", enum=["new", "existing"]),
+            "replace": boolean("Clear the IPv4 address and the host name if they are omitted", default=False),
+            "old_mac": string("Move the reservation from this MAC address"),
+            **EDIT,
+        },
+        socket_only=_DEVICE_NAME | _LISTED,
+    ),
+    "unreserve-host": Command(
+        "HostChange",
+        {**DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET, **EDIT},
+        socket_only=_LISTED,
+    ),
+    "import-hosts": Command("Change", {"hosts": array(mapping("The arguments of reserve-host")), **EDIT}),
+    "deny": Command("Change", _MAC | EDIT, socket_only=_DEVICE_NAME),
+    "allow": Command("Change", _MAC | EDIT),
+    "subnets": Command("Subnets"),
+    "subnet-settings": Command("SubnetSettings", _NETWORK, required=("network",)),
+    "set-subnet": Command(
+        "Change",
+        {
+            **_NETWORK,
+            "ranges": array(string("FIRST-LAST")),
+            "routers": array(ipv4()),
+            "dns_servers": array(string("An address of the subnet's family")),
+            "relays": array(string("Address or network of relay agents")),
+            "lease_time": {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'},
+            **EDIT,
+        },
+        required=("network",),
+    ),
+    "config-status": Command("ConfigStatus"),
+    "config-show": Command(
+        "Config", {"effective": boolean("Include the DHCP policy of this node's file", default=False)}
+    ),
+    "config-apply": Command(
+        "ConfigApplied",
+        {
+            **_DOCUMENT,
+            "prune": boolean(
+                "Remove all subnets, reservations, labels and denied devices if the document has none", default=False
+            ),
+            **EDIT,
+        },
+        required=("toml",),
+    ),
+    "config-merge": Command("ConfigApplied", _DOCUMENT | EDIT, required=("toml",)),
+    "config-remove": Command(
+        "Change",
+        {
+            "keys": array(string('"subnet NETWORK" or "class NAME"')),
+            "prune": boolean("Also remove the reservations in the subnets", default=False),
+            **EDIT,
+        },
+        required=("keys",),
+    ),
+    "config-set": Command(
+        "Change", {"values": mapping("By name; null restores the default"), **EDIT}, required=("values",)
+    ),
+    "config-rollback": Command("Change", EDIT),
+    "config-log": Command("ChangeLog", {"version": unsigned("Only this change, in full", maximum=MAX_NUMBER)}),
+    "config-restore": Command("Change", {"version": unsigned(maximum=MAX_NUMBER), **EDIT}, required=("version",)),
+    "config-resolve": Command("Change", {"keys": array(string(), "Only the conflicts of these entries"), **EDIT}),
+    "config-entries": Command(
+        "Entries",
+        {
+            "form": _FORM | {"default": "subnet"},
+            "about": string(
+                "A network, a class name, or a device's identifiers", maxLength=2 * MAX_SUBJECT, default=""
+            ),
+        },
+    ),
+    "set-entry": Command(
+        "Change",
+        {
+            "form": _FORM,
+            "key": string("The entry to change; omitted for a new one", default=""),
+            "values": mapping("The texts to change; an empty one restores the default"),
+            "position": unsigned("Its new place among the classes or subnets", maximum=dhcp.MAX_SUBNETS),
+            "remove": boolean("Remove the entry", default=False),
+            **EDIT,
+        },
+        required=("form",),
+    ),
+    "peer-down": Command("PeerDown", _PEER | DRY_RUN, required=("node",)),
+    "retire": Command("NamedNode", _PEER | DRY_RUN, required=("node",)),
+    "end-wait": Command("WaitsEnded", DRY_RUN),
+    "drain": Command("Draining", DRY_RUN),
+    "reload": Command("Reloaded", DRY_RUN),
+}
