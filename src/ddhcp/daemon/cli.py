@@ -13,7 +13,7 @@ from .. import __version__, build
 from ..console.errors import StartError
 from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Pool
-from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
+from ..settings import DEFAULT_PATH, Setting, Settings, combine_own, dhcp, load, names, schema
 from ..settings.options import parse_option
 from ..settings.value_types import BadValue, ListOf, ValueType
 from ..store.location import SYSTEM_STORES, find_store
@@ -95,7 +95,7 @@ class Invocation:
 
     def settings(self) -> Settings:
         """Read the configuration file and apply the flags. Raises :class:`StartError`."""
-        settings = combine(load(self.config) if self.config is not None else Settings(), self.flags)
+        settings = combine_own(load(self.config) if self.config is not None else Settings(), self.flags)
         if self.verbosity:
             level = _LEVELS.index(settings[schema.LOG_LEVEL]) + self.verbosity
             settings.put(schema.LOG_LEVEL, _LEVELS[min(level, len(_LEVELS) - 1)], "-v")
@@ -252,3 +252,8 @@ def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:
     else:
         directory = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "ddhcp"
     return find_store(directory, server_interface, pool)
+
+
+def store_name(settings: Settings) -> str:
+    """Return what the default lease database is named after."""
+    return "registry" if settings[schema.REGISTRY_ENDPOINTS] else settings[schema.SERVER_INTERFACE]

@@ -3,39 +3,32 @@
 from __future__ import annotations
 
 import os
-import random
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
-from functools import partial
+from collections.abc import Callable, Iterable
+from functools import cache, partial
 from pathlib import Path
 
 from ..console.errors import SettingsError, StartError
-from ..core import Node
-from ..core.clients.subnets.client_policy import EXPECTED
-from ..core.clients.subnets.network_options import replaced_options
-from ..core.events import ClientLinkUp
+from ..core import NodeConfig
 from ..core.views import NetworkView
-from ..dhcp import option_name
-from ..settings import Settings, dhcp, load, locate_problems, names, schema, with_error_source
-from ..settings.config_warnings import config_warnings
+from ..settings import Settings, load, locate_problems, names, schema, with_error_source
 from ..settings.families import networks6
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
 from ..store.location import service_store
-from .cli import default_store_path
-from .core_config import hook_command, key_source, network_mismatches, network_warnings, node_config, pool_network
+from .cli import default_store_path, store_name
+from .config_review import by_name, review, site_of, trial_node
+from .core_config import hook_command, key_source, node_config, pool_network
 from .http.access import READ_ACCESS_HINT, is_private, load_tls
 from .http.service import require_libraries
 from .http.tokens import read_tokens
-from .links.client_link import client_link
 from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
-from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface
 from .names.config import names_config
 from .process.privileges import find_identity
 from .process.service_user import Service, acting_as, service_of
-from .shared_config.manager import is_sharing_enabled
-from .shared_config.overlay import overlay
+from .shared_config.manager import is_sharing_enabled, judge_own
+from .shared_config.overlay import standing_alone
+from .shared_config.records import EMPTY, RecordMap
 from .shared_config.storage import ConfigFile
 
 
@@ -44,20 +37,38 @@ def check(local: Settings) -> list[str]:
 
     Raises :class:`~.errors.SettingsError` with all errors that would prevent startup.
     """
-    service, (clients, _) = service_of(local.file), _check_interfaces(local)
-    errors = _errors_of(_startup_steps(local, clients))
+    service = service_of(local.file)
+    shared, warnings = _stored_shared(local, service)
+    judged = cache(partial(judge_own, local, shared, _build))
+    errors = _errors_of([judged, *_startup_steps(local)])
     access_errors = _errors_of(_access_steps(local))  # also loads the modules that the service's user may not read
     if service is not None and service.identity is not None:
         with acting_as(service.identity):
             access_errors = _errors_of([partial(load, Path(local.file)), *_access_steps(local)])
         access_errors = [f"as user {service.identity.user}: {line}" for line in access_errors]
     if errors or access_errors:
-        raise SettingsError([*access_errors, *errors])
-    settings, warnings = _with_shared(local, service, clients)
+        raise SettingsError([*access_errors, *errors, *map(str, warnings)])
+    effective = judged()
+    settings, inactive = effective.settings, sorted({**effective.rejected, **effective.overridden}.items())
+    warnings += [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
     clients, about_interfaces = _check_interfaces(settings)
-    warnings += [*config_warnings(settings), *about_interfaces, *_mismatch_warnings(settings, clients)]
-    warnings += [*_missing_options(settings), *_http_access_warnings(settings), *_unwritable_paths(settings)]
+    warnings += [*about_interfaces, *by_name(settings, review(settings, effective.config, site_of(settings, clients)))]
+    warnings += [*_http_access_warnings(settings), *_unwritable_paths(settings)]
     return locate_problems(settings, warnings)
+
+
+def require_startable(local: Settings, shared: RecordMap) -> None:
+    """Raise :class:`~.errors.SettingsError` if a running daemon could not start again with these settings."""
+    steps: list[Callable[[], object]] = [partial(judge_own, local, shared, _build), *_startup_steps(local)]
+    if local[schema.USER] is None or os.geteuid() == 0:  # a start reads secrets before it drops its privileges
+        steps += _access_steps(local)
+    if errors := _errors_of(steps):
+        raise SettingsError(errors)
+
+
+def _build(settings: Settings) -> NodeConfig:
+    clients, _ = _check_interfaces(settings)
+    return node_config(settings, pool_network(settings, clients), clients)
 
 
 def _errors_of(steps: Iterable[Callable[[], object]]) -> list[str]:
@@ -70,37 +81,26 @@ def _errors_of(steps: Iterable[Callable[[], object]]) -> list[str]:
     return errors
 
 
-def _with_shared(local: Settings, service: Service | None, clients: list[Interface]) -> tuple[Settings, list[Problem]]:
-    """Return the settings together with the stored shared configuration, and what of that would not be in force."""
+def _stored_shared(local: Settings, service: Service | None) -> tuple[RecordMap, list[Problem]]:
+    """Return the shared configuration that the daemon would load, or why it cannot be read."""
     path = str(service_store(service.name)) if service is not None else local[schema.STORE_PATH]
     if path == "memory" or not is_sharing_enabled(local):
-        return local, []
+        return EMPTY, []
     try:
-        shared = ConfigFile(Path(path) if path else default_store_path(local[schema.SERVER_INTERFACE])).peek()
+        return ConfigFile(Path(path) if path else default_store_path(store_name(local))).peek(), []
     except (FileNotFoundError, NotADirectoryError):
-        return local, []
+        return EMPTY, []
     except (OSError, ValueError) as error:
         cause = f"{error.strerror}; run this as root" if isinstance(error, OSError) else "it is corrupt"
-        return local, [Problem(f"checked without the shared configuration ({cause})")]
-    effective = overlay(local, shared, lambda each: node_config(each, pool_network(each, clients), clients))
-    inactive = sorted({**effective.rejected, **effective.overridden}.items())
-    return effective.settings, [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
+        return EMPTY, [Problem(f"checked without the shared configuration ({cause})")]
 
 
 def client_networks(settings: Settings) -> list[NetworkView]:
     """Return the networks of the existing client interfaces, with their default options."""
-    found = [
-        found
-        for name in schema.ipv4_interfaces(settings)
-        if (found := _find_interface(name)) is not None and found.ipv4
-    ]
-    if not found:
+    clients, _ = _check_interfaces(settings)
+    if not clients:
         return []
-    node = Node(node_config(settings, pool_network(settings, found), found), random.Random(0))
-    for interface in found:
-        defaults = detect_network_defaults(interface) if settings.file else None
-        node.handle(ClientLinkUp(replace(client_link(interface), surroundings=defaults)), 0.0)
-    return node.client_networks()
+    return trial_node(standing_alone(settings, _build).config, site_of(settings, clients)).client_networks()
 
 
 def _access_steps(settings: Settings) -> Iterable[Callable[[], object]]:
@@ -117,9 +117,8 @@ def _access_steps(settings: Settings) -> Iterable[Callable[[], object]]:
         yield lambda: _etcd(settings)
 
 
-def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
+def _startup_steps(settings: Settings) -> Iterable[Callable[[], object]]:
     """Yield the other startup steps that ``--check-config`` tries."""
-    yield lambda: node_config(settings, pool_network(settings, clients), clients)
     user, group = settings[schema.USER], settings[schema.GROUP]
     to_blame = schema.GROUP if user is None else schema.USER
     yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
@@ -186,28 +185,6 @@ def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem
             reason = "has no IPv4 address; it is served once it is ready"
         warnings.append(Problem(f"{name} {reason}", schema.CLIENT_INTERFACES.place))
     return found, warnings
-
-
-def _mismatch_warnings(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
-    """Warn about client interfaces whose network does not fit the pool."""
-    config = node_config(settings, pool_network(settings, clients), clients)
-    yield from network_warnings(settings, config, clients)
-    for mismatch in network_mismatches(config, clients, len(schema.ipv4_interfaces(settings))):
-        yield Problem(mismatch.text, schema.NETWORK_SETTING.place)
-    for subnet in config.policy.subnets:
-        for code in replaced_options(subnet.network, config.options):
-            if code not in subnet.profile.options:
-                reason = f"{option_name(code)} does not fit subnet {subnet.name}, whose clients get that of its network"
-                yield Problem(f"{reason}; set the option in the subnets that need it", dhcp.GLOBAL_OPTIONS.place)
-
-
-def _missing_options(settings: Settings) -> Iterable[Problem]:
-    """Warn about networks without a router or DNS option, unless it is explicitly empty."""
-    for view in client_networks(settings) if settings.file else ():
-        lacking = [option_name(code) for code in EXPECTED if code not in view.options]
-        if lacking:
-            reason = f"clients on {view.interface}, in {view.network}, get no {' and no '.join(lacking)}"
-            yield Problem(f'{reason}; set them, or set them to "" if this is intended', dhcp.GLOBAL_OPTIONS.place)
 
 
 def _http_access_warnings(settings: Settings) -> Iterable[Problem]:

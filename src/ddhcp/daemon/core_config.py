@@ -19,7 +19,7 @@ from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..primitives.identifiers import Address
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.families import networks4
-from ..settings.policy import make_policy, pool_problems
+from ..settings.policy import make_policy, policy_problems, pool_problems
 from ..settings.router_checks import router_problems
 from ..settings.setting import Problem
 from ..swarm import MAX_NAME_BYTES
@@ -167,6 +167,7 @@ def node_config(
     ``clients``: the client interfaces that exist; None to go by the settings alone.
     """
     pool = make_pool(network, settings[schema.BLOCK_BITS])
+    raise_problems(settings, policy_problems(settings))
     try:
         policy = _with_implied_networks(make_policy(settings), settings, network, clients)
     except ConfigError as error:

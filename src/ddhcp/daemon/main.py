@@ -25,7 +25,7 @@ from ..settings.names import DDNS_KEY_FILE, publishes_names
 from ..store.database import MemoryStore, SqliteStore
 from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
-from .cli import SETUP_COMMANDS, Invocation, default_store_path, parse
+from .cli import SETUP_COMMANDS, Invocation, default_store_path, parse, store_name
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
 from .links.client_link import open_at_start
@@ -44,7 +44,7 @@ from .process.sd_notify import ServiceManager
 from .process.start_notes import report_start
 from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
-from .shared_config.overlay import Build
+from .shared_config.overlay import Build, Effective, standing_alone
 from .shared_config.storage import ConfigFile
 
 if TYPE_CHECKING:
@@ -73,10 +73,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
         clients = _ready_client_interfaces(settings)
         _require_addresses(settings, clients)
         server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
-        config = _with_keys(settings, _config(settings, _home_prefix(settings, clients), clients))
+        home = _home_prefix(settings, clients)
+        alone = standing_alone(settings, lambda own: _config(own, home, clients))
+        alone = replace(alone, config=_with_keys(settings, alone.config))
         if settings[schema.DAEMONIZE]:
             background = Daemonizer()
-        return _run(settings, config, command, server, clients, background, invocation, identity)
+        return _run(alone, command, server, clients, background, invocation, identity)
     except (StartError, OSError, ModuleNotFoundError) as error:
         why = install_hint(error) if isinstance(error, ModuleNotFoundError) else str(error)
         if background is not None:
@@ -105,8 +107,7 @@ def _show(invocation: Invocation, settings: Settings) -> int:
 
 
 def _run(
-    settings: Settings,
-    config: NodeConfig,
+    alone: Effective,
     hook: list[str] | None,
     server: Interface | None,
     clients: list[Interface],
@@ -114,6 +115,7 @@ def _run(
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
+    settings, config = alone.local, alone.config
     raise_open_file_limit()
     gc.disable()  # loading the stored leases creates no garbage
     log = EventLog(_log_handler(settings), level_number(settings))
@@ -123,7 +125,7 @@ def _run(
     # Default paths follow the invoking user, even with --user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
     shared_file = ConfigFile(store)
-    shared = ConfigManager(settings, shared_file, _config_builder(settings, config))
+    shared = ConfigManager(settings, shared_file, _config_builder(alone.settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
@@ -139,7 +141,7 @@ def _run(
         stack.callback(shared_file.close)
         stack.callback(loop.close)
         if store is not None and not settings[schema.STORE_PATH]:
-            link_legacy_store(store, _store_name(settings))
+            link_legacy_store(store, store_name(settings))
         loop.warn_about_networks(shared.effective.settings)
         loop.report_option_sources(shared.effective.settings)
         loop.open_control(control)
@@ -273,10 +275,26 @@ def _config_builder(settings: Settings, config: NodeConfig) -> Build:
 def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager) -> Reloader | None:
     if invocation.config is None and settings[schema.KEY_FILE] is None:
         return None  # nothing to reload
+
+    def require_startable(new: Settings) -> None:
+        from .config_check import require_startable  # lazy, for less memory
+
+        require_startable(new, shared.shared)
+
+    def warnings() -> list[str]:
+        from .config_review import abridged, reload_warnings  # lazy, for less memory
+
+        return abridged(reload_warnings(shared.effective, shared.reloaded))
+
     return Reloader(
-        settings, invocation.settings, make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
-        make_hook=hook_command, make_handler=_log_handler,
-    )  # fmt: skip
+        settings,
+        invocation.settings,
+        make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
+        make_hook=hook_command,
+        make_handler=_log_handler,
+        require_startable=require_startable,
+        warnings=warnings,
+    )
 
 
 def _make_loop(
@@ -373,15 +391,11 @@ def _existing_interfaces_hint() -> str:
     return f"this machine has: {', '.join(sorted(name for _, name in socket.if_nameindex()))}"
 
 
-def _store_name(settings: Settings) -> str:
-    return "registry" if settings[schema.REGISTRY_ENDPOINTS] else settings[schema.SERVER_INTERFACE]
-
-
 def _store_path(settings: Settings, pool: Pool | None) -> Path | None:
     path = settings[schema.STORE_PATH]
     if path == "memory":
         return None
-    return Path(path) if path else default_store_path(_store_name(settings), pool)
+    return Path(path) if path else default_store_path(store_name(settings), pool)
 
 
 def _control_path(settings: Settings) -> Path:

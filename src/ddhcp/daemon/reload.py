@@ -32,6 +32,7 @@ class Change:
     handler: logging.Handler | None
     applied: tuple[str, ...]
     needs_restart: tuple[str, ...]
+    warnings: list[str]
 
     @property
     def log_level(self) -> int:
@@ -48,6 +49,7 @@ class Reloader:
     """Computes the change between the active settings and those that ``read()`` returns.
 
     ``make_config``, ``make_hook`` and ``make_handler`` build components from settings, or raise StartError.
+    ``require_startable`` raises it too. ``warnings()``: those that the last result of ``make_config`` adds.
     """
 
     def __init__(
@@ -58,12 +60,16 @@ class Reloader:
         make_config: Callable[[Settings], NodeConfig],
         make_hook: Callable[[Settings], list[str] | None],
         make_handler: Callable[[Settings], logging.Handler],
+        require_startable: Callable[[Settings], None] = lambda settings: None,
+        warnings: Callable[[], list[str]] = list,
     ) -> None:
         self._settings = settings
         self._read = read
         self._make_config = make_config
         self._make_hook = make_hook
         self._make_handler = make_handler
+        self._require_startable = require_startable
+        self._warnings = warnings
 
     def prepare(self) -> Change:
         """Read and validate the configuration without applying it. Raises StartError."""
@@ -75,16 +81,18 @@ class Reloader:
         settings = old.with_values_from(new, [s.key for s in schema.SETTINGS if s.reloadable], applied_tables)
         settings.file, settings.lines = new.file, new.lines
         has_other_log = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
+        needs_restart = [setting.key for setting in changed if not setting.reloadable]
+        needs_restart += [entries.name for entries in tables if not entries.reloadable]
+        if needs_restart:  # or their faults would show only at the next start, perhaps after a power cut
+            self._require_startable(new)
         return Change(
             settings,
             self._make_config(settings),
             self._make_hook(settings),
             self._make_handler(settings) if has_other_log else None,
             (*applied, *applied_tables),
-            (
-                *(setting.key for setting in changed if not setting.reloadable),
-                *(entries.name for entries in tables if not entries.reloadable),
-            ),
+            tuple(needs_restart),
+            self._warnings() if applied or applied_tables else [],
         )
 
     def accept(self, change: Change) -> None:
@@ -150,6 +158,8 @@ class ReloadRunner:
             elif change.handler is not None:
                 change.handler.close()
             answer = {"applied": list(change.applied), "needs_restart": list(change.needs_restart)}
+            if change.warnings:
+                answer["warnings"] = change.warnings
         except StartError as error:
             lines = str(error).splitlines()
             if not self._is_dry_run:

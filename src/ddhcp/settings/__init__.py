@@ -1,6 +1,6 @@
 """Configuration: schema, TOML loading, validation and generated documentation."""
 
-from .loader import DEFAULT_PATH, combine, load, locate_problems, parse, raise_problems, with_error_source
+from .loader import DEFAULT_PATH, combine, combine_own, load, locate_problems, parse, raise_problems, with_error_source
 from .setting import Entries, Entry, Setting, Settings
 
 __all__ = [
@@ -10,6 +10,7 @@ __all__ = [
     "Setting",
     "Settings",
     "combine",
+    "combine_own",
     "load",
     "locate_problems",
     "parse",

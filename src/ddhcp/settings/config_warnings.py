@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from ..dhcp.constants import OPT_DNS
 from . import dhcp, names
-from .options import Ambiguous
+from .families import is_inside
+from .options import IPV6_PART, Ambiguous
+from .options6 import DNS_SERVERS
 from .setting import Problem, Setting, Settings
 
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
+SHORT_LEASE_S = 60  # a client retries a renewal no sooner (RFC 2131 4.4.5), so one lost packet ends a shorter lease
 
 OPT_IEN116_NAME_SERVERS = 5
 OPT_SIP_SERVERS = 120
@@ -23,11 +28,13 @@ def config_warnings(settings: Settings) -> list[Problem]:
     found += _doubtful_values(settings)
     found += names.warnings(settings)
     found += _empty_ranges(settings)
+    found += _overruled_ranges(settings)
+    found += _unreachable_resolvers(settings)
     found += _late_timers(settings)
     return found + [
         Problem(warning, place)
         for setting, place, value in _numeric_settings(settings)
-        if (warning := _v6only_wait_warning(setting.name, value)) is not None
+        if (warning := _too_short(setting.name, value)) is not None
     ]
 
 
@@ -59,6 +66,36 @@ def _empty_ranges(settings: Settings) -> Iterator[Problem]:
             yield Problem(reason, (*entry.place, dhcp.SUBNET_RANGES.name))
 
 
+def _overruled_ranges(settings: Settings) -> Iterator[Problem]:
+    for entry in settings.all_of(dhcp.SUBNET) if settings[dhcp.RANGES] else ():
+        network, own = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.SUBNET_RANGES)
+        if network is None or not (own or entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)):
+            continue
+        for each in settings[dhcp.RANGES]:
+            if is_inside(each, network) and each not in own:
+                cause = "has its own ranges" if own else "has reservations-only"
+                yield Problem(f"{each} has no effect, as subnet {network} {cause}; change that", dhcp.RANGES.place)
+
+
+def is_unreachable(address: IPv4Address | IPv6Address) -> bool:
+    """Return whether no client can reach a server at this address."""
+    return address.is_loopback or address.is_unspecified or address.is_multicast
+
+
+def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
+    in_dhcp6 = [
+        (x.place, x.get(dhcp.OWN_OPTIONS6)) for y in dhcp.ENTRIES for x in settings.having(y, dhcp.OWN_OPTIONS6)
+    ]
+    in_dhcp6.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
+    in_both = [(place, options) for place, options in _options(settings) if options]
+    for tables, code, size in ((in_both, OPT_DNS, 4), (in_both, IPV6_PART + OPT_DNS, 16), (in_dhcp6, DNS_SERVERS, 16)):
+        for place, options in tables:
+            value = options.get(code, b"")
+            servers = (ip_address(value[at : at + size]) for at in range(0, len(value) - size + 1, size))
+            for server in filter(is_unreachable, servers):
+                yield Problem(f"clients cannot reach a DNS server at {server}; give its address in the network", place)
+
+
 def _late_timers(settings: Settings) -> Iterator[Problem]:
     numbers = {place: value for _, place, value in _numeric_settings(settings)}
     longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
@@ -70,9 +107,11 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
             yield Problem(f"is cut to the lease time of {lease_s} s; raise lease-time", place)
 
 
-def _v6only_wait_warning(name: str, value: int) -> str | None:
+def _too_short(name: str, value: int) -> str | None:
     if name == dhcp.V6ONLY_WAIT.name and value < MIN_V6ONLY_WAIT_S:
         return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, even if the value is lower"
+    if name in (dhcp.LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name) and value < SHORT_LEASE_S:
+        return f'with leases of {value} seconds, clients keep losing their address; for hours, write "{value}h"'
     return None
 
 

@@ -6,8 +6,10 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
+from ..core.ipv6.prefix import Range6
 from ..dhcp.constants import OPT_DOMAIN_NAME
 from . import dhcp
+from .addresses import AddressRange
 from .addresses6 import by_family, is_ipv6
 from .options import code_of, is_option
 from .setting import Setting, Settings
@@ -31,6 +33,12 @@ def networks4(settings: Settings) -> list[IPv4Network]:
 def networks6(settings: Settings) -> list[IPv6Network]:
     """Return the networks of the IPv6 subnets."""
     return [x for each in settings.all_of(dhcp.SUBNET) if isinstance(x := each.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+
+
+def is_inside(addresses: AddressRange | Range6, network: IPv4Network | IPv6Network) -> bool:
+    """Return whether a range lies within a network of its family."""
+    is_same_family = isinstance(addresses, AddressRange) == (network.version == 4)
+    return is_same_family and int(network[0]) <= int(addresses.first) and int(addresses.last) <= int(network[-1])
 
 
 def has_options6(settings: Settings) -> bool:

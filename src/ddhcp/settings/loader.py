@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from ..console.errors import SettingsError, StartError
 from .bounded_read import read_bounded
+from .dhcp import RESERVATION
 from .families import read_fields
 from .line_numbers import line_of, lines_of_keys
 from .options import OPTIONS, code_of, is_option
@@ -156,11 +157,24 @@ def parse(data: bytes, source: str) -> Settings:
 
 def combine(from_file: Settings, from_flags: Settings) -> Settings:
     """Override the file's settings with the flags, and validate. Raises ``SettingsError``."""
+    settings, problems = _combined(from_file, from_flags)
+    raise_problems(settings, problems)
+    return settings
+
+
+def combine_own(from_file: Settings, from_flags: Settings) -> Settings:
+    """Like :func:`combine` for a server's own file, whose reservations are judged with the shared configuration."""
+    settings, problems = _combined(from_file, from_flags)
+    if any(problem.place[:1] != (RESERVATION.name,) for problem in problems):
+        raise_problems(settings, problems)
+    return settings
+
+
+def _combined(from_file: Settings, from_flags: Settings) -> tuple[Settings, list[Problem]]:
     settings = from_file.overridden_by(from_flags, [setting for setting in SETTINGS if setting.merges])
     problems = [problem for check in CHECKS for problem in check(settings)]
     settings.file, settings.lines = from_file.file, from_file.lines
-    raise_problems(settings, problems)
-    return settings
+    return settings, problems
 
 
 def raise_problems(settings: Settings, problems: Sequence[Problem]) -> None:

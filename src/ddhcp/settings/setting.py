@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import compress, repeat
@@ -125,6 +126,12 @@ class Settings:
         """Return those of :meth:`all_of` that set ``setting``. No Python code runs for the others."""
         found = self.all_of(entries)
         return list(compress(found, map(contains, map(attrgetter("values"), found), repeat(setting.name))))
+
+    def with_entries(self, entries: Entries, tables: Iterable[Entry]) -> Settings:
+        """Return a copy of the settings with other reservations, classes or subnets."""
+        result = copy.copy(self)
+        result.entries = self.entries | {entries.name: tuple(tables)}
+        return result
 
     def is_given(self, setting: Setting[T]) -> bool:
         """Return whether ``setting`` was set explicitly."""

@@ -11,7 +11,13 @@ from importlib.util import find_spec
 from .privileges import Identity
 
 _PACKAGES = ("core", "dhcp6", "settings", "daemon.api", "daemon.links")
-_MODULES = ("difflib", "tomllib", "ddhcp.daemon.names.config", "ddhcp.daemon.names.service")
+_MODULES = (
+    "difflib",
+    "tomllib",
+    "ddhcp.daemon.config_check",
+    "ddhcp.daemon.names.config",
+    "ddhcp.daemon.names.service",
+)
 _DYNAMIC_DNS = "ddhcp.daemon.names.ddns.updates"
 
 

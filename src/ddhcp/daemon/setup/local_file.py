@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from ...console.errors import StartError
-from ...settings import Settings, combine, parse
+from ...settings import Settings, combine_own, parse
 from ...settings.line_numbers import lines_of_keys
 from ...settings.value_types import toml
 
@@ -16,7 +16,7 @@ def with_values(text: str, values: Mapping[str, object], source: str) -> str:
     for key, value in values.items():
         text = _with_value(text, key, toml(value))
     try:
-        combine(parse(text.encode(), source), Settings())
+        combine_own(parse(text.encode(), source), Settings())
     except StartError:
         wanted = "; ".join(f"{key} = {toml(value)}" for key, value in values.items())
         raise StartError(f"cannot edit {source}; set this there yourself, and restart the server: {wanted}") from None

@@ -7,14 +7,12 @@ every conflict and refusal, is left to ``overlay`` with all entries.
 
 from __future__ import annotations
 
-import copy
 from bisect import bisect_left
-from collections.abc import Sequence
 from dataclasses import replace
 
 from ...core import Pool
 from ...core.policy import Policy, Reservation
-from ...settings import Entry, Settings, dhcp
+from ...settings import Settings, dhcp
 from .entries import RESERVATION, table_key
 from .host_index import HostIndex, claims_of
 from .overlay import Build, Effective, overlay, position_of
@@ -28,20 +26,14 @@ class OwnHosts:
         hosts = settings.all_of(dhcp.RESERVATION)
         self.settings = settings
         self.claims = {x for host in hosts for x in claims_of(table_key(dhcp.RESERVATION, host), host.values)}
-        self.context = _with_hosts(settings, settings.having(dhcp.RESERVATION, dhcp.HOST_CLASSES))
-
-
-def _with_hosts(settings: Settings, hosts: Sequence[Entry]) -> Settings:
-    result = copy.copy(settings)
-    result.entries = settings.entries | {dhcp.RESERVATION.name: tuple(hosts)}
-    return result
+        self.context = settings.with_entries(dhcp.RESERVATION, settings.having(dhcp.RESERVATION, dhcp.HOST_CLASSES))
 
 
 def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnHosts, build: Build) -> Effective | None:
     """Return the configuration with the records of ``after``; None if it has to be built from all entries."""
     old, new = before.shared, after.shared
     changed = new.changed_since(old.digests)
-    if changed is None or current.is_outdated or current.rejected:  # a change can make a rejected entry valid
+    if changed is None or current.is_outdated or current.rejected or current.stranded:  # a change can mend those
         return None
     keys = {key for key in changed if is_entry(key) and (key in old.values or key in new.values)}
     if not all(_stands_alone(key, index, local) for key in keys for index in (before, after)):
@@ -49,7 +41,9 @@ def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnH
     added = {key for key in keys if key in new.values}
     excerpt = RecordMap({key: new.records[key] for key in sorted(after.context | added)})
     trial = overlay(local.context, excerpt, build)
-    if trial.rejected or _apart_from_hosts(trial) != _apart_from_hosts(current):  # as when a link has changed
+    if trial.rejected or trial.stranded:
+        return None
+    if _apart_from_hosts(trial) != _apart_from_hosts(current):  # as when a link has changed
         return None
     return _spliced(current, trial, new, keys)
 
@@ -93,4 +87,5 @@ def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[
     policy = replace(policy, reservations=result, hosts=policy.hosts.replacing(removed, added, result))
     home = replace(current.config.pool, more=())
     config = replace(current.config, pool=home.including(policy.spans(home.spans)), policy=policy)
-    return replace(current, shared=shared, settings=_with_hosts(current.settings, tables), config=config, order=order)
+    settings = current.settings.with_entries(dhcp.RESERVATION, tables)
+    return replace(current, shared=shared, settings=settings, config=config, order=order)

@@ -11,13 +11,13 @@ from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import Node, NodeConfig
-from ...settings import Settings, schema
+from ...settings import Settings, raise_problems, schema
 from ..runtime.deferred import Deferred, settled
 from . import change_log, entries, labels
 from .change_log import Origin
 from .host_index import HostIndex
 from .incremental import OwnHosts, amended
-from .overlay import Build, Effective, overlay
+from .overlay import Build, Effective, overlay, standing_alone
 from .records import CONFLICT, EMPTY, Changes, Record, RecordMap, Values, is_plausible
 from .storage import ConfigFile
 
@@ -69,7 +69,10 @@ class ConfigManager:
         self._file = file
         self._build = build
         self._queue: deque[tuple[Callable[[Effective], _Outcome], Deferred[Edit]]] = deque()
-        self.effective = self._reloaded = self._overlay(local, file.load())
+        self.effective = self.reloaded = self._overlay(local, file.load())
+        may_build_on_shared = is_sharing_enabled(local) and (self.shared.records or local[schema.WAIT_FOR_POLICY])
+        if not may_build_on_shared:
+            raise_problems(local, self.effective.stranded)
         self._hosts: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)  # before and after the last change tried
         self._own: OwnHosts | None = None
         self.save_error = ""
@@ -133,6 +136,8 @@ class ConfigManager:
     def note(self) -> str:
         """Return one line about a save error or inactive shared configuration entries; "" if there are none."""
         inactive = self.inactive()
+        if not self.save_error and (stranded := self.effective.stranded_hosts()):
+            return f"{min(stranded)} of its own file is not in force ({stranded[min(stranded)]})"
         if self.save_error or not inactive:
             return self.save_error
         key = max(inactive, key=lambda each: (self.shared.records[each].version, each))
@@ -143,13 +148,13 @@ class ConfigManager:
 
     def prepare_reload(self, local: Settings) -> NodeConfig:
         """Build the configuration for reloaded local settings. Safe in a thread; raises :class:`StartError`."""
-        self._reloaded = self._overlay(local, self.shared)
-        return self._reloaded.config
+        self.reloaded = judge_own(local, self.shared, self._build)
+        return self.reloaded.config
 
     def finish_reload(self) -> None:
         """Note that the configuration built by :meth:`prepare_reload` is in force."""
         shared = self.shared
-        self.effective = replace(self._reloaded, shared=shared, is_outdated=shared is not self._reloaded.shared)
+        self.effective = replace(self.reloaded, shared=shared, is_outdated=shared is not self.reloaded.shared)
         if self.effective.is_outdated:
             self.refresh()
         self.on_change()
@@ -313,6 +318,19 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
             address = entries.reserved_address(key, after.shared.values[key])
             rival = address and next((k for k, v in changes.items() if entries.reserved_address(k, v) == address), None)
             raise ValueError(f"{rival}: {address} is taken by {key}" if rival else f"this would break {key}: {reason}")
+    known = before.stranded_hosts()
+    for host, reason in after.stranded_hosts().items():
+        if host not in known:
+            raise ValueError(f"{after.local.file} has {host}, which this would break: {reason}")
+
+
+def judge_own(local: Settings, shared: RecordMap, build: Build) -> Effective:
+    """Build the configuration for a new version of a node's own file, or raise :class:`StartError` for any fault."""
+    effective = standing_alone(local, build)
+    if shared.values and is_sharing_enabled(local):
+        effective = overlay(local, shared, build)
+    raise_problems(local, effective.stranded)
+    return replace(effective, shared=shared)
 
 
 def is_sharing_enabled(local: Settings) -> bool:

@@ -1,7 +1,10 @@
 """Combines the shared configuration with a node's own settings, which take precedence.
 
 Entries that are valid alone can clash with the node's file or, after concurrent edits, with each other. These are
-left out and reported; the rest still applies.
+left out and reported; the rest still applies. So are the file's reservations that lack their shared subnet or class.
+
+This is the only judge of validity. A start and a peer's change go on without what is left out; an edit, a reload and
+``--check-config`` refuse instead.
 """
 
 from __future__ import annotations
@@ -9,18 +12,19 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import NodeConfig
-from ...settings import Entries, Entry, Setting, Settings, combine, dhcp
+from ...settings import Entries, Entry, Setting, Settings, combine, dhcp, raise_problems
 from ...settings.loader import InvalidSettings
 from ...settings.options import code_of, is_option
 from ...settings.options6 import option6_key
 from ...settings.setting import Ipv6Problem, Problem
 from . import dual_stack, entries
-from .records import IPV6, RecordMap
+from .records import EMPTY, IPV6, RecordMap
 
 SOURCE: Final = "shared configuration"
 _MAX_ROUNDS: Final = 16  # of leaving entries out; each round can invalidate entries that depended on them
@@ -47,30 +51,70 @@ class Effective:
     rejected: Mapping[str, str]  # by key: why the entry is invalid on this node
     order: Sequence[Position] = ()  # of the shared reservations in ``settings``, which follow the local ones
     is_outdated: bool = False  # the other fields come from earlier records than ``shared``, until the next rebuild
+    stranded: Sequence[Problem] = ()  # why reservations of ``local`` are left out
+
+    def stranded_hosts(self) -> dict[str, str]:
+        """Return the reasons in ``stranded`` by the name of each reservation."""
+        hosts = self.local.all_of(dhcp.RESERVATION)
+        return {_label(dhcp.RESERVATION, hosts[int(each.place[1])]): str(each) for each in self.stranded}
+
+
+def standing_alone(local: Settings, build: Build) -> Effective:
+    """Build a node's own settings without the reservations that are invalid there. Raises :class:`StartError`.
+
+    All other settings must be valid by themselves, so that nothing a peer removes can keep this node from starting.
+    """
+    settings, stranded = local, list[Problem]()
+    while True:
+        try:
+            combine(settings, Settings())
+            return Effective(local, EMPTY, settings, build(settings), {}, {}, stranded=tuple(stranded))
+        except InvalidSettings as error:
+            stranded += error.problems
+            if any(problem.place[:1] != (dhcp.RESERVATION.name,) for problem in error.problems):
+                raise_problems(local, stranded)
+            settings = _without(local, stranded)
+
+
+def _without(local: Settings, problems: Sequence[Problem]) -> Settings:
+    places = {problem.place[:2] for problem in problems}
+    return local.with_entries(dhcp.RESERVATION, (x for x in local.all_of(dhcp.RESERVATION) if x.place not in places))
 
 
 def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
-    """Build the node's configuration. Raises :class:`StartError` only if ``local`` is invalid by itself."""
+    """Build the node's configuration. Raises :class:`StartError` only if :func:`standing_alone` does."""
     parsed, rejected = {}, {}
     for key, value in shared.values.items():
         try:
             parsed[key] = entries.parse(key, value)
         except ValueError as error:
             rejected[key] = str(error)
-    rounds = 0
+    alone = cache(partial(standing_alone, local, build))
+    rounds, own, stranded = 0, local, list[Problem]()
     while parsed:
-        merge = _Merge(local, shared, parsed)
+        merge = _Merge(own, shared, parsed, len(stranded))
         try:
             settings = combine(merge.settings, Settings())
-            return Effective(local, shared, settings, build(settings), merge.overridden, rejected, merge.order)
+            found = Effective(local, shared, settings, build(settings), merge.overridden, rejected, merge.order)
+            return replace(found, stranded=tuple(stranded))
         except StartError as error:
-            rounds += 1
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
-            reason = str(problems[0])
-            blamed = merge.blame(problems) or dict.fromkeys(_suspects(local, shared, parsed, build), reason)
-            rejected |= blamed if rounds < _MAX_ROUNDS else dict.fromkeys(parsed, reason)
-            parsed = {key: value for key, value in parsed.items() if key not in rejected}
-    return Effective(local, shared, local, build(local), {}, rejected)
+        blamed, reason = merge.blame(problems), str(problems[0])
+        if not blamed and (baseless := _of_dependent_hosts(problems, alone())):
+            stranded += baseless
+            own = _without(local, stranded)
+            continue
+        rounds += 1
+        blamed = blamed or dict.fromkeys(_suspects(alone(), shared, parsed, build), reason)
+        rejected |= blamed if rounds < _MAX_ROUNDS else dict.fromkeys(parsed, reason)
+        parsed = {key: value for key, value in parsed.items() if key not in rejected}
+    return replace(alone(), shared=shared, rejected=rejected)
+
+
+def _of_dependent_hosts(problems: Iterable[Problem], alone: Effective) -> list[Problem]:
+    """Select the problems of own reservations that leaving out shared entries would not mend."""
+    dependent = {problem.place[:2] for problem in alone.stranded}
+    return [problem for problem in problems if problem.place[:2] in dependent]
 
 
 def position_of(shared: RecordMap, key: str, entry: str) -> Position:
@@ -81,7 +125,7 @@ def position_of(shared: RecordMap, key: str, entry: str) -> Position:
     return -shared.records[entry].version, entry != key, key
 
 
-def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
+def _suspects(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
     """Find the shared configuration entries that cause a validation error, by omitting each group in turn."""
     tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
     scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
@@ -90,7 +134,7 @@ def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], bui
     for group in filter(None, (tables[0], *([key] for key in scalars), scalars, *tables[1:])):
         try:
             rest = {key: policy[key] for key in policy.keys() - group}
-            build(combine(_Merge(local, shared, rest).settings, Settings()))
+            build(combine(_Merge(alone.settings, shared, rest, len(alone.stranded)).settings, Settings()))
         except StartError:
             continue
         return group
@@ -100,7 +144,8 @@ def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], bui
 class _Merge:
     """One attempt at merging parsed shared configuration entries into the local settings."""
 
-    def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any]) -> None:
+    def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any], gaps: int) -> None:
+        self._gaps = gaps  # at least as many as the reservations that ``local`` leaves out, whose places stay unused
         self._local = local
         self._parts = parsed
         self._parsed = parsed = dual_stack.join(parsed)
@@ -147,7 +192,7 @@ class _Merge:
         self.settings.given[table.key] = options
 
     def _entry(self, table: Entries, key: str) -> Entry:
-        place = (table.name, len(self._local.all_of(table)) + len(self._keys))
+        place = (table.name, len(self._local.all_of(table)) + self._gaps + len(self._keys))
         self._keys[place] = key
         return Entry(self._parsed[key], place, is_shared=True)
 

@@ -1,0 +1,206 @@
+"""Find what is valid in a configuration but harms clients, for ``--check-config``, a reload and the preview of an edit.
+
+The answers come from a node that is built for the purpose and never started, so they are those of ``ddhcpctl check``.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Address, ip_network
+from typing import Final, NamedTuple
+
+from ..core import Node, NodeConfig
+from ..core.address_set import AddressSet
+from ..core.clients.subnets.network_options import replaced_options
+from ..core.events import ClientLink, ClientLinkUp
+from ..core.inspection.reach import SubnetReach, Told
+from ..dhcp import option_name
+from ..settings import Entry, Settings, dhcp, schema
+from ..settings.config_warnings import config_warnings
+from ..settings.families import networks4
+from ..settings.loader import name_of
+from ..settings.setting import Problem
+from .core_config import network_mismatches, network_warnings
+from .links.client_link import client_link
+from .links.host_network import detect_network_defaults
+from .links.interfaces import Interface, host_addresses, interfaces_with_ipv4
+from .shared_config.entries import DENY, RESERVATION, TABLES, table_key
+from .shared_config.host_index import whole
+from .shared_config.overlay import Effective
+from .shared_config.readiness import lacks_policy
+from .shared_config.records import IPV6, is_entry
+
+MAX_WARNINGS: Final = 20  # about one change; further ones are counted
+_REVIEWED_IN_HOSTS: Final = frozenset(each.name for each in (dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6, *dhcp.PROFILE))
+
+
+class Server(NamedTuple):
+    """This server or a partner, with the IP addresses of its machine."""
+
+    name: str
+    addresses: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """Where a configuration would run."""
+
+    clients: Sequence[Interface]  # the ready ones of ``client-interfaces``
+    links: Sequence[ClientLink]  # of those, and of the interfaces that ``auto-interfaces`` would add
+    servers: Sequence[Server] = ()  # all that there are; empty if some are unknown
+
+
+def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
+    """Look at this machine's interfaces, and at the router and DNS servers that it would pass on."""
+    served = list(clients)
+    if settings[schema.AUTO_INTERFACES]:
+        subnets = AddressSet([(int(each[0]), int(each[-1])) for each in networks4(settings)])
+        with contextlib.suppress(OSError):  # netlink is unavailable
+            inside = {name for name, own in host_addresses() if own.version == 4 and int(own.ip) in subnets}
+            named = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
+            served += [each for each in interfaces_with_ipv4(sorted(inside - named)) if any(each.mac)]
+    detect = detect_network_defaults if settings.file else lambda interface: None
+    return Site(clients, [replace(client_link(each), surroundings=detect(each)) for each in served])
+
+
+def trial_node(config: NodeConfig, site: Site) -> Node:
+    """Build a node that can say what it would tell clients."""
+    node = Node(config, random.Random(0))
+    for link in site.links:
+        node.handle(ClientLinkUp(link), 0.0)
+    return node
+
+
+def review(settings: Settings, config: NodeConfig, site: Site) -> list[Problem]:
+    """Return all warnings about a valid configuration."""
+    mismatches = network_mismatches(config, site.clients, len(schema.ipv4_interfaces(settings)))
+    return [
+        *config_warnings(settings),
+        *network_warnings(settings, config, site.clients),
+        *(Problem(each.text, schema.NETWORK_SETTING.place) for each in mismatches),
+        *_replaced_options(config),
+        *_about_subnets(settings, config, site),
+    ]
+
+
+def _replaced_options(config: NodeConfig) -> Iterator[Problem]:
+    for subnet in config.policy.subnets:
+        for code in replaced_options(subnet.network, config.options):
+            if code not in subnet.profile.options:
+                reason = f"{option_name(code)} does not fit subnet {subnet.name}, whose clients get that of its network"
+                yield Problem(f"{reason}; set the option in the subnets that need it", dhcp.GLOBAL_OPTIONS.place)
+
+
+def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterator[Problem]:
+    if not site.links or not settings.file:  # with flags alone, clients get just the given options, as from ddhcpd
+        return
+    reach = trial_node(config, site).subnets.reach
+    tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
+    for subnet in reach.subnets():
+        if subnet.is_ipv6 or subnet.key is None:
+            continue
+        if subnet.is_served:
+            yield from _about_options(subnet, reach.told(subnet), site.servers)
+        if site.servers and subnet.network in tables:
+            yield from _about_servers(settings, tables[subnet.network], site.servers)
+
+
+def _about_options(subnet: SubnetReach, told: Told, servers: Sequence[Server]) -> Iterator[Problem]:
+    place, link = dhcp.GLOBAL_OPTIONS.place, next(iter(subnet.links), None)
+    clients = f"clients on {link}, in {subnet.network}," if link else f"clients in {subnet.network}"
+    if lacking := [name for name, lacks in (("routers", told.lacks_router), ("dns-servers", told.lacks_dns)) if lacks]:
+        reason = f"{clients} get no {' and no '.join(lacking)}"
+        yield Problem(f'{reason}; set them, or set them to "" if this is intended', place)
+    for server in servers if len(servers) > 1 and told.dns_servers else ():
+        if set(told.dns_servers) <= set(server.addresses):
+            yield Problem(f"{clients} resolve no name while {server.name} is down; add a second DNS server", place)
+
+
+def _about_servers(settings: Settings, subnet: Entry, servers: Sequence[Server]) -> Iterator[Problem]:
+    """Report the servers that a subnet's clients cannot reach, neither on a link nor through a relay agent."""
+    if subnet.get(dhcp.SUBNET_RELAYS) or settings[dhcp.RELAYS] or subnet.has(dhcp.SUBNET_INTERFACE):
+        return
+    network = ip_network(str(subnet.get(dhcp.SUBNET_NETWORK)))
+    outside = [each.name for each in servers if not any(x in network for x in _ipv4_addresses(each))]
+    if len(outside) == len(servers):
+        yield Problem("no server has an address in this subnet; give them one, or set relays", subnet.place)
+    elif outside and len(servers) - len(outside) == 1 and network not in settings[dhcp.SINGLE_SERVER_SUBNETS]:
+        reason = f"only one server has an address in this subnet; for redundancy, give one to {' or '.join(outside)}"
+        yield Problem(reason, subnet.place)
+
+
+def _ipv4_addresses(server: Server) -> Iterator[IPv4Address]:
+    for text in server.addresses:
+        with contextlib.suppress(ValueError):
+            yield IPv4Address(text)
+
+
+# --- what a change makes worse ----------------------------------------------------------------------
+
+
+def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], servers: Sequence[Server]) -> list[str]:
+    """Return the warnings that an edit of the shared entries ``keys`` adds. Safe in a thread.
+
+    Other reservations are not looked at, so that an edit beside thousands of them stays quick.
+    """
+    changed = {key.removeprefix(IPV6) for key in keys if is_entry(key) and not key.startswith(DENY)}
+    hosts = sorted(key for key in changed if key.startswith(RESERVATION))
+
+    def hosts_in(effective: Effective) -> list[Entry]:
+        tables = [whole(key, effective.shared.values) or {} for key in hosts]
+        return [Entry(each, ()) for each in tables if not _REVIEWED_IN_HOSTS.isdisjoint(each)]
+
+    if len(hosts) == len(changed) and not hosts_in(after):
+        return []
+    return _added((before, hosts_in(before)), (after, hosts_in(after)), servers)
+
+
+def reload_warnings(before: Effective, after: Effective) -> list[str]:
+    """Return the warnings that a new version of the server's own file adds. Safe in a thread."""
+    return _added((before, before.local.all_of(dhcp.RESERVATION)), (after, after.local.all_of(dhcp.RESERVATION)), ())
+
+
+def _added(
+    before: tuple[Effective, Sequence[Entry]], after: tuple[Effective, Sequence[Entry]], servers: Sequence[Server]
+) -> list[str]:
+    """Compare two configurations, each with the reservations that matter."""
+    found = _lines(*after, servers)
+    known = set(_lines(*before, servers)) if found else set()
+    return [line for line in found if line not in known]
+
+
+def _lines(effective: Effective, hosts: Sequence[Entry], servers: Sequence[Server]) -> list[str]:
+    """Format the warnings with the names of their entries, which unlike positions stay the same in an edit."""
+    placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
+    settings, config = effective.settings.with_entries(dhcp.RESERVATION, placed), effective.config
+    try:
+        ready = interfaces_with_ipv4(schema.ipv4_interfaces(settings))
+        site = replace(site_of(settings, [x for x in ready if not lacks_policy(effective, x)]), servers=servers)
+    except OSError:  # netlink is unavailable, or an interface has just gone
+        site = Site((), ())
+    problems = review(settings, replace(config, policy=replace(config.policy, reservations=())), site)
+    named = _named(settings, problems, lambda entry: True)
+    return [f"{name_of(each.place)}: {each}" if each.place else str(each) for each in named]
+
+
+def by_name(settings: Settings, problems: Iterable[Problem]) -> Iterator[Problem]:
+    """Name the shared entries that problems are about, as they have no place in the server's own file."""
+    return _named(settings, problems, lambda entry: entry.is_shared)
+
+
+def _named(settings: Settings, problems: Iterable[Problem], wanted: Callable[[Entry], bool]) -> Iterator[Problem]:
+    entries = {x.place: (table, x) for table in TABLES.values() for x in settings.all_of(table) if wanted(x)}
+    for problem in problems:
+        if entry := entries.get(problem.place[:2]):
+            yield Problem(": ".join(filter(None, (table_key(*entry), name_of(problem.place[2:]), str(problem)))))
+        else:
+            yield problem
+
+
+def abridged(warnings: Sequence[str]) -> list[str]:
+    """Limit the warnings about one change."""
+    more = len(warnings) - MAX_WARNINGS
+    return [*warnings[:MAX_WARNINGS], *([f"{more} more warnings are not shown"] if more > 0 else [])]
