@@ -69,7 +69,8 @@ def _empty_ranges(settings: Settings) -> Iterator[Problem]:
 def _overruled_ranges(settings: Settings) -> Iterator[Problem]:
     for entry in settings.all_of(dhcp.SUBNET) if settings[dhcp.RANGES] else ():
         network, own = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.SUBNET_RANGES)
-        if network is None or not (own or entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)):
+        is_static = entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
+        if network is None or not (own or is_static):
             continue
         for each in settings[dhcp.RANGES]:
             if is_inside(each, network) and each not in own:
