@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.clients.dhcp6.registrations import STATIC_S
-from ddhcp.core.policy import Limits, Policy, Profile
+from ddhcp.core.policy import Limits, Policy, Profile, Subnet6
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import SUBNET, Lan6, address, prefix
@@ -81,3 +81,21 @@ def test_an_empty_value_turns_registration_off():
     host = lan.client(options=ASKING)
     assert c.OPT_ADDR_REG_ENABLE not in host.send(c.INFORMATION_REQUEST, []).options
     assert not host.register(OWN, 100)
+
+
+def test_every_prefix_of_the_link_counts_beside_its_subnet():
+    lan = Lan6(1)
+    link = lan.client_link6(0)
+    lan.feed(0, e.ClientLink6Up(replace(link, addresses=(*link.addresses, (address("fd00:4::1"), 60)))))
+    assert lan.client().register("fd00:4::a", 100)
+    assert not lan.client().register("fd00:4:0:1::a", 100)
+    neighbour = lan.client(relays=[Relay(0, address("2001:db8:1::fe"), address("fd00:4::b"))])
+    assert neighbour.register("fd00:4::b", 100, source="2001:db8:1::fe")
+
+
+@pytest.mark.parametrize(("own", "is_registered"), [("fd00:7::a", True), ("2001:db8:7::a", True), (OWN, False)])
+def test_behind_a_relay_the_relays_prefix_counts_but_not_the_servers(own, is_registered):
+    remote = Subnet6(prefix("fd00:7::/64"), relays=(prefix("2001:db8:7::1"),))
+    lan = Lan6(1, policy=Policy(subnets6=(SUBNET, remote)))
+    host = lan.client(relays=[Relay(0, address("2001:db8:7::1"), address(own))])
+    assert bool(host.register(own, 100, source="2001:db8:1::fe")) == is_registered

@@ -1,6 +1,7 @@
 """Pass the addresses that hosts register (RFC 9686) to the history, and keep them in a file beside the lease store.
 
 A host may not repeat a registration for weeks. But it is promised nothing, so the file is written after the reply.
+Each change appends a line, and the last line about an address counts. One with a lifetime of 0 ends the registration.
 """
 
 from __future__ import annotations
@@ -8,7 +9,10 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+import os
+import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -19,10 +23,13 @@ from ...core.events import RestoreRegistrations
 from ...core.ipv6.binding import ia_chaddr, read_binding
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
+from ...primitives.identifiers import Address
 from ..runtime.deferred import Deferred
 from ..runtime.files import read_text, replace_text
 
 SAVE_AFTER_S: Final = 2.0  # changes within this time share one write
+RETRY_AFTER_S: Final = 60.0
+SPARE_LINES: Final = 1024  # the file is rewritten when it has so many more than two for each registration
 
 
 class RegisteredAddresses:
@@ -38,14 +45,25 @@ class RegisteredAddresses:
         self._background = background
         self._save_at = math.inf
         self._is_saving = False
+        self._lines = 0  # in the file, once all is saved
+        self._needs_rewrite = True  # the file is missing, damaged or mostly outdated
+        self._unsaved: list[StoredLease] = []
+        self._writes: deque[Callable[[], None]] = deque()
+        self._writing = threading.Lock()  # keeps the last write at a stop behind that of the thread
 
     def load(self, now: float) -> RestoreRegistrations:
         """Return the event that gives a new core the saved registrations. A damaged line is left out."""
-        rows, offset_s = [], now - time.time()
-        for line in read_text(self._path).splitlines() if self._path is not None else ():
+        text = read_text(self._path) if self._path is not None else ""
+        lines, offset_s = text.splitlines(), now - time.time()
+        self._lines, self._needs_rewrite = len(lines), not text.endswith("\n")
+        rows: dict[Address, StoredLease] = {}
+        for line in lines:
             with contextlib.suppress(ValueError, TypeError, OverflowError):
-                rows.append(_decode(line, offset_s))
-        return RestoreRegistrations(tuple(rows))
+                row = _decode(line, offset_s)
+                rows.pop(row.address, None)
+                if row.granted_s:
+                    rows[row.address] = row
+        return RestoreRegistrations(tuple(rows.values()))
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""
@@ -55,32 +73,61 @@ class RegisteredAddresses:
         return math.inf if self._is_saving else self._save_at
 
     def run(self, now: float) -> None:
-        """Record what has changed, and save the file when that is due."""
-        registrations = self._node.registrations
-        for row in registrations.take_changes() if registrations is not None else ():
-            self._record(row)
-            self._save_at = min(self._save_at, now + SAVE_AFTER_S)
+        """Record what has changed, and save it when that is due."""
+        self._take_changes(now)
         if now >= self._save_at and not self._is_saving:
             self._is_saving = True
-            self._background(self._saver(now)).then(self._on_saved)
+            self._queue_write(now)
+            self._background(self._write).then(partial(self._on_saved, now))
 
-    def _on_saved(self, outcome: object) -> None:
+    def _take_changes(self, now: float) -> None:
+        registrations = self._node.registrations
+        if registrations is None or not registrations.has_changes:
+            return
+        for row in registrations.take_changes():
+            self._record(row)
+            self._unsaved.append(row)
+            self._lines += 1
+        self._save_at = min(self._save_at, now + SAVE_AFTER_S)
+        if self._lines > 2 * len(registrations.by_slot) + SPARE_LINES:
+            self._needs_rewrite, self._unsaved = True, []
+
+    def _on_saved(self, began_at: float, outcome: object) -> None:
         self._is_saving = False
+        if isinstance(outcome, Exception):  # the lease store, on the same disk, reports the fault
+            self._needs_rewrite, self._save_at = True, began_at + RETRY_AFTER_S
 
     def close(self, now: float) -> None:
         """Save what is not saved yet."""
         if self._save_at < math.inf:
-            self._saver(now)()
+            self._queue_write(now)
+        with contextlib.suppress(OSError):
+            self._write()
 
-    def _saver(self, now: float) -> Callable[[], None]:
-        registrations, self._save_at = self._node.registrations, math.inf
-        rows = [] if registrations is None else list(registrations.by_slot.values())
-        return partial(self._save, rows, time.time() - now)
-
-    def _save(self, rows: list[StoredLease], offset_s: float) -> None:
+    def _queue_write(self, now: float) -> None:
+        save, rows = _append, self._unsaved
+        if self._needs_rewrite:
+            registrations = self._node.registrations
+            save, rows = _rewrite, [] if registrations is None else list(registrations.by_slot.values())
+            self._lines = len(rows)
+        self._needs_rewrite, self._unsaved, self._save_at = False, [], math.inf
         if self._path is not None:
-            with contextlib.suppress(OSError):  # the lease store, on the same disk, reports the fault
-                replace_text(self._path, "".join(_encode(row, offset_s) for row in rows), 0o600)
+            self._writes.append(partial(save, self._path, rows, time.time() - now))
+
+    def _write(self) -> None:
+        with self._writing:
+            while self._writes:
+                self._writes.popleft()()
+
+
+def _rewrite(path: Path, rows: list[StoredLease], offset_s: float) -> None:
+    replace_text(path, "".join(_encode(row, offset_s) for row in rows), 0o600)
+
+
+def _append(path: Path, rows: list[StoredLease], offset_s: float) -> None:
+    # A file that has vanished is an error, after which the whole file is written.
+    with open(os.open(path, os.O_WRONLY | os.O_APPEND), "w", encoding="ascii") as file:
+        file.writelines(_encode(row, offset_s) for row in rows)
 
 
 def _encode(row: StoredLease, offset_s: float) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ....dhcp6 import constants as c
+from ....dhcp6 import is_link_local
 from ....primitives.identifiers import Address
 from ...ipv6.binding import ia_chaddr, ia_identity
 from ...ipv6.holder import around
@@ -52,10 +53,15 @@ class Registrations(Component):
         return "leased" if lease is not None and lease.state in HELD else ""
 
     def _is_on_link(self, transaction: Transaction, address: int) -> bool:
+        """Return whether an address is in a subnet of its link, or in a prefix that a server or relay has there."""
         client, subnets = transaction.client, self._context.config.policy.subnets6
-        if client.subnets or transaction.request.link_address:
-            return any(address in subnets[number].network for number in client.subnets)
-        return any(address in around(own, ANY_LINK.length) for own, _ in client.link.addresses)
+        if any(address in subnets[number].network for number in client.subnets):
+            return True
+        own = [around(each, ANY_LINK.length) for each, _ in client.link.addresses]
+        relay = transaction.request.link_address
+        if relay and not any(relay in prefix for prefix in own):
+            return not is_link_local(address) and address in around(relay, ANY_LINK.length)
+        return any(address in prefix for prefix in own)
 
     def _is_delegated(self, transaction: Transaction, address: int) -> bool:
         client, slots = transaction.client, self._leases.plan.slots
