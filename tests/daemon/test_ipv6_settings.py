@@ -286,6 +286,7 @@ def test_a_subnet_takes_interface_ids() -> None:
 
 
 FOLLOWING = '[[subnet]]\nnetwork = "::/64"\n'
+RELATIVE = FOLLOWING + 'interface = "client0"\nprefix-pools = '
 
 
 def test_a_subnet_may_follow_its_interface_with_suffixes() -> None:
@@ -303,6 +304,13 @@ def test_a_subnet_may_follow_its_interface_with_suffixes() -> None:
         (FOLLOWING + HOST + 'address = "2001:db8:1::9"', "is in no subnet"),
         (FOLLOWING + HOST + 'address = "::ffff:10.0.0.1"', "reserved by the IETF"),
         (FOLLOWING + FOLLOWING, "give each its own interface"),
+        (SUBNET + 'prefix-pools = { prefix = "::/56", length = 60 }', "is relative; write it out"),
+        (RELATIVE + '{ prefix = "0:0:0:80::/57", length = 60 }', "as in within = 56"),
+        (RELATIVE + '{ prefix = "0:0:0:180::/57", within = 56, length = 60 }', "give 32 to 55"),
+        (RELATIVE + '{ prefix = "fd00::/56", within = 48, length = 60 }', "is written out"),
+        (RELATIVE + '{ prefix = "::/64", length = 64 }', "is no relative pool"),
+        (RELATIVE + '{ prefix = "::/56", length = 56 }', "contains the link itself"),
+        (RELATIVE + '[{ prefix = "::/56", length = 60 }, { prefix = "::/57", within = 56, length = 64 }]', "overlaps"),
         (FOLLOWING + POOLS, "add the subnet's interface"),
         (FOLLOWING + 'relays = "2001:db8::1"', "write out the prefix"),
         (FOLLOWING.replace("64", "56"), "write ::/64"),

@@ -16,6 +16,7 @@ Four = TypeVar("Four")
 Six = TypeVar("Six")
 
 MIN_LENGTH = 16  # of a subnet, a prefix pool or a reserved prefix; registries allocate longer ones
+MIN_WITHIN = 32  # bits of a relative pool that come from the provider; no site gets a shorter prefix
 FOLLOWED = IPv6Network((ANY_LINK.first, ANY_LINK.length))
 MAX_POOL_CLASSES = 1024
 _MAX_TEXT = 128  # characters; a range of two unabbreviated addresses fits
@@ -136,6 +137,24 @@ class _Subnet6(_Network6):
     parse = read
 
 
+class _PoolPrefix(_Network6):
+    """Setting type for the prefix of a pool, which may be relative to that of its interface."""
+
+    def read(self, value: object) -> IPv6Network:
+        network = self._network(self._text(value))
+        if not _is_relative(network):
+            return super().read(value)
+        if not MIN_WITHIN <= network.prefixlen <= ANY_LINK.length or network == FOLLOWED:
+            raise BadValue(f'{network} is no relative pool; write "::/56" for the /56 around the prefix of the link')
+        return network
+
+    parse = read
+
+
+def _is_relative(network: IPv6Network) -> bool:
+    return not int(network.network_address) >> (BITS - MIN_WITHIN)
+
+
 class _Source6(_Network6):
     """Setting type for an IPv6 prefix or a single address that messages come from, which may be link-local."""
 
@@ -176,25 +195,27 @@ class PrefixPool:
     prefix: IPv6Network
     length: int
     only: tuple[str, ...] = ()
+    within: int = 0  # the length of the provider's prefix, if ``prefix`` is relative to that
 
 
 class _PrefixPool:
     metavar = "POOL"
     _SAMPLE = '{ prefix = "2001:db8:1000::/40", length = 56 }'
-    _KEYS = ("prefix", "length", "only")
+    _KEYS = ("prefix", "length", "only", "within")
 
     def read(self, value: object) -> PrefixPool:
         if not isinstance(value, dict):
             raise BadValue(f"{excerpt(value)} is not a prefix pool; write it as {self._SAMPLE}")
         for name in value:
             if name not in self._KEYS:
-                hint = did_you_mean(name, self._KEYS) or "; a pool has prefix, length and only"
+                hint = did_you_mean(name, self._KEYS) or "; a pool has prefix, length, only and within"
                 raise BadValue(f"unknown key{hint}", (name,))
         if missing := [name for name in self._KEYS[:2] if name not in value]:
             raise BadValue(f"lacks {' and '.join(missing)}; write it as {self._SAMPLE}")
         given = {"only": [], **value}
-        if isinstance(given["length"], str):
-            given["length"] = value["length"].strip().removeprefix("/")
+        for name in ("length", "within"):
+            if isinstance(given.get(name), str):
+                given[name] = value[name].strip().removeprefix("/")
 
         def field(name: str, kind: ValueType[Six]) -> Six:
             try:
@@ -202,15 +223,27 @@ class _PrefixPool:
             except BadValue as error:
                 raise BadValue(str(error), (name,)) from None
 
-        prefix = field("prefix", NETWORK6)
+        prefix = field("prefix", _PoolPrefix())
         length = field("length", Integer(prefix.prefixlen, BITS - 1))
-        return PrefixPool(prefix, length, field("only", OneOrMore(Text("a class name"), MAX_POOL_CLASSES)))
+        only = field("only", OneOrMore(Text("a class name"), MAX_POOL_CLASSES))
+        if not _is_relative(prefix):
+            if "within" in given:
+                raise BadValue(f"is for a relative prefix, but {prefix} is written out; remove it", ("within",))
+            return PrefixPool(prefix, length, only)
+        offset = int(prefix.network_address)
+        if offset and "within" not in given:
+            raise BadValue(f"{prefix} is relative; add the length of the provider's prefix, as in within = 56")
+        given.setdefault("within", prefix.prefixlen)
+        within = field("within", Integer(MIN_WITHIN, min(prefix.prefixlen, BITS - offset.bit_length())))
+        if within == length:
+            raise BadValue(f"the only /{length} contains the link itself; delegate longer prefixes", ("length",))
+        return PrefixPool(prefix, length, only, within)
 
     def parse(self, text: str) -> PrefixPool:
         return self.read(text)
 
     def describe(self) -> str:
-        return "a table of `prefix`, the `length` of the delegated prefixes, and optionally `only` (classes)"
+        return "a table of `prefix`, the `length` of delegated prefixes, and optionally `only` (classes) and `within`"
 
 
 class EitherFamily(Generic[Four, Six]):

@@ -40,8 +40,9 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
         pools += [
             _span(pool.prefix, (*entry.place, dhcp.PREFIX_POOLS.name, position))
             for position, pool in enumerate(subnet.prefix_pools)
+            if not pool.within
         ]
-    if problems := [*_overlapping(subnets), *_followers(in_ipv6[len(subnets) :])]:
+    if problems := [*_overlapping(subnets), *_followers(in_ipv6[len(subnets) :]), *_relative_pools(in_ipv6)]:
         return problems  # an address then has no single subnet
     addresses, prefixes = [], []
     for entry, host in zip(settings.all_of(dhcp.RESERVATION), policy.reservations, strict=True):
@@ -79,6 +80,21 @@ def _followers(entries: list[Entry]) -> Iterator[Problem]:
         if entry.get(dhcp.PREFIX_POOLS) and interface is None:
             reason = "a pool serves one link; add the subnet's interface"
             yield Ipv6Problem(reason, (*entry.place, dhcp.PREFIX_POOLS.name))
+
+
+def _relative_pools(entries: list[Entry]) -> Iterator[Problem]:
+    """Check what can be known of relative pools without the prefixes of their links."""
+    for entry in entries:
+        by_within: dict[int, list[_Span]] = {}
+        for position, pool in enumerate(entry.get(dhcp.PREFIX_POOLS)):
+            place = (*entry.place, dhcp.PREFIX_POOLS.name, position)
+            if pool.within and entry.get(dhcp.SUBNET_NETWORK) != FOLLOWED:
+                yield Ipv6Problem(f'{pool.prefix} is relative; write it out, or set network = "{FOLLOWED}"', place)
+            elif pool.within:
+                span = _span(Prefix(int(pool.prefix[0]), pool.prefix.prefixlen), place)
+                by_within.setdefault(pool.within, []).append(span)
+        for spans in by_within.values():
+            yield from _overlapping(spans)
 
 
 def _suffixes(spans: list[_Span], followers: int) -> Iterator[Problem]:

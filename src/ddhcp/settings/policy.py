@@ -410,7 +410,9 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
         network=prefix,
         name=entry.get(dhcp.NAME) or "",
         ranges=_ranges6(entry.get(dhcp.SUBNET_RANGES)) or inherited,
-        prefix_pools=tuple(core.PrefixPool(_prefix(x.prefix), x.length, x.only) for x in entry.get(dhcp.PREFIX_POOLS)),
+        prefix_pools=tuple(
+            core.PrefixPool(_prefix(x.prefix), x.length, x.only, x.within) for x in entry.get(dhcp.PREFIX_POOLS)
+        ),
         relays=_prefixes(entry.get(dhcp.SUBNET_RELAYS)),
         is_dynamic=is_dynamic,
         interface_ids=entry.get(dhcp.SUBNET_INTERFACE_ID),

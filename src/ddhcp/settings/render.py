@@ -262,8 +262,9 @@ def to_toml_value(value: object) -> object:
             return _options(value) if all(isinstance(key, int) for key in value) else value
         case bytes():
             return value.hex(":")
-        case PrefixPool(prefix, length, only):
-            return {"prefix": str(prefix), "length": length} | ({"only": list(only)} if only else {})
+        case PrefixPool(prefix, length, only, within):
+            table = {"prefix": str(prefix), "within": within, "length": length, "only": list(only)}
+            return {name: each for name, each in table.items() if each}
     return str(value)
 
 

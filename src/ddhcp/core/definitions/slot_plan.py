@@ -91,6 +91,7 @@ class SlotPlan:
         self.subnets = subnets
         self._order = sorted(range(len(self.subnets)), key=lambda number: self.subnets[number].network.first)
         self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
+        self._relative = [(pool.prefix, subnet) for subnet in subnets for pool in subnet.relative_pools]
         self.pools = [Pool6(NO_SUBNET, 0)]
         self.pools_of: list[list[int]] = [[] for _ in self.subnets]
         self.reserved: dict[Address, Reservation] = {}
@@ -115,6 +116,13 @@ class SlotPlan:
         """Return the position of the subnet that contains an address."""
         at = bisect_right(self._subnet_firsts, address) - 1
         return self._order[at] if at >= 0 and address in self.subnets[self._order[at]].network else None
+
+    def source_of(self, address: int) -> Subnet6 | None:
+        """Return the subnet with whose prefix an address or delegation ends: its own, or that of its relative pool."""
+        number = self.subnet_at(address)
+        if number is not None:
+            return self.subnets[number]
+        return next((subnet for prefix, subnet in self._relative if address in prefix), None)
 
     def run_at(self, slot: Address) -> Run | None:
         """Return the run that contains a slot."""

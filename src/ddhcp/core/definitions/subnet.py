@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from ...primitives.identifiers import Address
 from ..errors import ConfigError
-from ..ipv6.prefix import ANY_LINK, BITS, Prefix, Range6
+from ..ipv6.prefix import ANY_LINK, BITS, Prefix, Range6, is_unique_local
 from .network import AddressRange, Network
 from .profile import Profile
 
@@ -44,15 +44,24 @@ class Subnet:
 
 @dataclass(frozen=True, slots=True)
 class PrefixPool:
-    """The prefixes of ``length`` bits that are delegated from ``prefix``, to the classes in ``only`` or to all."""
+    """The prefixes of ``length`` bits that are delegated from ``prefix``, to the classes in ``only`` or to all.
+
+    ``within``: for a relative pool, how many leading bits of ``prefix`` come from the followed prefix; else 0.
+    """
 
     prefix: Prefix
     length: int
     only: tuple[str, ...] = ()
+    within: int = 0
 
     def __post_init__(self) -> None:
         if not max(1, self.prefix.length) <= self.length < BITS:
             raise ConfigError(f"prefix pool {self.prefix} has no prefixes of length {self.length}")
+
+    def beside(self, network: Prefix) -> PrefixPool:
+        """Return what this relative pool stands for on a link with the prefix ``network``."""
+        shift = BITS - self.within
+        return replace(self, prefix=Prefix(network.first >> shift << shift | self.prefix.first, self.prefix.length))
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +71,8 @@ class Subnet6:
     The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
     ``interface_ids``: the Interface-Ids of relay agents that select it, before any address does.
     ``is_followed``: it derives from a subnet ``::/64`` and a prefix of its interface. ``is_retired``: that prefix is
-    deprecated or gone, and its clients are told so.
+    deprecated or gone, and its clients are told so. ``relative_pools``: what the relative pools stand for with
+    that prefix; they last as long as it does, and delegate only if they are among ``prefix_pools``.
     """
 
     network: Prefix
@@ -77,6 +87,7 @@ class Subnet6:
     interface_ids: tuple[bytes, ...] = ()
     is_followed: bool = False
     is_retired: bool = False
+    relative_pools: tuple[PrefixPool, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.name:
@@ -84,13 +95,20 @@ class Subnet6:
         _check_ranges(self)
 
     def with_prefix(self, network: Prefix, interface: str, *, has_pools: bool, is_retired: bool) -> Subnet6:
-        """Derive the subnet of one prefix from this ``::/64``. Only one of several ``has_pools`` to delegate from."""
+        """Derive the subnet of one prefix from this ``::/64``. Only one of several ``has_pools``, the written ones."""
+        relative = [] if is_unique_local(network.first) else [each for each in self.prefix_pools if each.within]
         return replace(
-            self, network=network, name=f"{self.name} {network}" if self.name != str(ANY_LINK) else "",
+            self,
+            network=network,
+            name=f"{self.name} {network}" if self.name != str(ANY_LINK) else "",
             ranges=() if is_retired else tuple([range_in(network, each) for each in self.ranges]),
-            prefix_pools=self.prefix_pools if has_pools else (), interface=interface,
-            is_dynamic=self.is_dynamic and not is_retired, is_followed=True, is_retired=is_retired,
-        )  # fmt: skip
+            prefix_pools=tuple([each for each in self.prefix_pools if has_pools and not each.within]),
+            relative_pools=tuple([each.beside(network) for each in relative]),
+            interface=interface,
+            is_dynamic=self.is_dynamic and not is_retired,
+            is_followed=True,
+            is_retired=is_retired,
+        )
 
 
 def range_in(network: Prefix, suffixes: Range6) -> Range6:

@@ -73,6 +73,15 @@ ANY_LINK: Final = Prefix(0, 64)
 """Stands for the prefixes that a client interface has. An address in it is a suffix for each of them."""
 
 
+def followed_prefix(address: int, length: int) -> Prefix | None:
+    """Return the /64 that an interface's address gives a subnet ``::/64``, if any.
+
+    OpenWrt gives the address the length of all that is assigned to the link, of which only this /64 is on the link.
+    """
+    is_routable = is_unique_local(address) or address >> 125 == 1  # or in 2000::/3
+    return Prefix(address & ~ANY_LINK.last, ANY_LINK.length) if is_routable and length <= ANY_LINK.length else None
+
+
 @dataclass(frozen=True, slots=True)
 class Range6:
     """IPv6 addresses from ``first`` to ``last``, both included."""

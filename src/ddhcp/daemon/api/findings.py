@@ -262,6 +262,13 @@ STATUS_FINDINGS: Final = (
         page="how-to/ipv6.md#router-advertisements",
     ),
     Finding(
+        "prefix-pool-lost",
+        "Prefix pool without a prefix",
+        "A prefix pool does not fit the present prefix of its link, so routers get dead prefixes or none.",
+        "Write the pool relative to the provider's prefix.",
+        page="how-to/ipv6.md#a-prefix-that-changes",
+    ),
+    Finding(
         "routes-failing",
         "Prefix routes failing",
         "A route to a delegated prefix cannot be added or removed.",

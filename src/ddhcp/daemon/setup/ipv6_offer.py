@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Network
-
-from ...core.ipv6.prefix import ANY_LINK
+from ...core.ipv6.prefix import followed_prefix
 from ...settings.addresses6 import FOLLOWED
 from ..links.interfaces import Interface
 from .dialogue import Dialogue
@@ -19,8 +17,8 @@ _ROUTER = (
 
 def with_ipv6(policy: str, interface: Interface, dialogue: Dialogue, *, is_wanted: bool) -> str:
     """Return the policy with a subnet that follows the link's prefixes, if the operator wants one."""
-    networks = {IPv6Network(each, strict=False) for each in interface.ipv6 if each[1] == ANY_LINK.length}
-    prefixes = ", ".join(map(str, sorted(networks)))
+    networks = {str(found) for each in interface.ipv6 if (found := followed_prefix(*each))}
+    prefixes = ", ".join(sorted(networks))
     if prefixes and not is_wanted:
         question = f"Lease IPv6 addresses of {prefixes} too? (yes or no)"
         is_wanted = dialogue.ask(question, "no", _is_yes)

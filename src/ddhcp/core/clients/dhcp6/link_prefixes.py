@@ -9,8 +9,7 @@ from typing import Final
 
 from ....dhcp6.constants import INFINITY
 from ...events import ClientLink6
-from ...ipv6.holder import around
-from ...ipv6.prefix import ANY_LINK, Prefix, is_unique_local
+from ...ipv6.prefix import Prefix, followed_prefix, is_unique_local
 from ...policy import Policy, Subnet6
 from ...state.component import Component, State
 
@@ -62,18 +61,29 @@ class LinkPrefixes(Component):
                     assert follower is not None
                     has_pools = prefix == (free[-1] if is_retired else free[0]) and not (is_retired and known.in_use)
                     derived[prefix] = follower.with_prefix(prefix, name, has_pools=has_pools, is_retired=is_retired)
-        subnets = (*written, *derived.values())
+        subnets = _with_relative_pools([*written, *derived.values()])
         return policy if subnets == policy.subnets6 else replace(policy, subnets6=subnets)
 
     def lifetimes_s(self, address: int, now: float) -> tuple[int, int] | None:
         """Return for how long the followed prefix of an address is preferred and valid; None if it is in none."""
         slots = self._leases.plan.slots
-        number = slots.subnet_at(address) if slots is not None else None
-        if slots is None or number is None or not (subnet := slots.subnets[number]).is_followed:
+        subnet = slots.source_of(address) if slots is not None else None
+        if subnet is None or not subnet.is_followed:
             return None
         known = self._links.get(subnet.interface)
         preferred_until, valid_until = known.ends.get(subnet.network, (now, now)) if known is not None else (now, now)
         return _seconds(preferred_until - now), _seconds(valid_until - now)
+
+
+def _with_relative_pools(subnets: list[Subnet6]) -> tuple[Subnet6, ...]:
+    """Let the subnets in use delegate from their relative pools. Of overlapping ones, all servers choose the same."""
+    taken = [pool.prefix for subnet in subnets for pool in subnet.prefix_pools]
+    for number in sorted(range(len(subnets)), key=lambda each: subnets[each].network.first):
+        for pool in () if subnets[number].is_retired else subnets[number].relative_pools:
+            if not any(pool.prefix.overlaps(each) for each in taken):
+                taken.append(pool.prefix)
+                subnets[number] = replace(subnets[number], prefix_pools=(*subnets[number].prefix_pools, pool))
+    return tuple(subnets)
 
 
 def _seconds(left_s: float) -> int:
@@ -85,8 +95,8 @@ def _ends_of(link: ClientLink6) -> dict[Prefix, tuple[float, float]]:
     limits = {address: (preferred_until, valid_until) for address, preferred_until, valid_until in link.lifetimes}
     found: dict[Prefix, tuple[float, float]] = {}
     for address, length in link.addresses:
-        if length == ANY_LINK.length and (is_unique_local(address) or address >> 125 == 1):  # or in 2000::/3
-            prefix, own = around(address, length), limits.get(address, (math.inf, math.inf))
+        if (prefix := followed_prefix(address, length)) is not None:
+            own = limits.get(address, (math.inf, math.inf))
             others = found.get(prefix, own)
             found[prefix] = max(own[0], others[0]), max(own[1], others[1])
     return found

@@ -12,6 +12,7 @@ from ...logs.recent import RecentEvents
 from ..health import MAX_NAMED, Problem, finding, listed
 from ..service import service_problems
 from ..subnets import exhaustion
+from .prefix_pools import prefix_pool_problems
 from .subnets import usage_fields
 
 IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
@@ -37,7 +38,11 @@ def ipv6_status(
         "interfaces": node.subnets.ipv6.interfaces(),
         "routes": routes,
     }
-    return status, [*exhaustion(usage, ipv6=True), *service_problems(node, usage, redundancy, now, ipv6=True)]
+    return status, [
+        *exhaustion(usage, ipv6=True),
+        *service_problems(node, usage, redundancy, now, ipv6=True),
+        *prefix_pool_problems(node.config.policy),
+    ]
 
 
 def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Problem]:

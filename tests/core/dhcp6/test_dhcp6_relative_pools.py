@@ -1,0 +1,86 @@
+"""Prefix pools follow the provider's prefix, and those that cannot are reported."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import PrefixPool
+from ddhcp.daemon.api.dhcp6.prefix_pools import prefix_pool_problems
+from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
+
+OLD, NEW, LOCAL = "2001:db8:1::", "2001:db8:2:a01::", "fd00:1::"
+FOREVER = (math.inf, math.inf)
+WHOLE = PrefixPool(prefix("::/56"), 60, within=56)
+
+
+def lan_with(servers, *pools):
+    return FollowingLan(servers, followed6=(replace(FOLLOWED, prefix_pools=pools),))
+
+
+def problems(lan):
+    return str(list(prefix_pool_problems(lan.nodes[0].config.policy)))
+
+
+def test_a_delegation_lasts_as_long_as_the_providers_prefix():
+    lan = lan_with(2, PrefixPool(prefix("0:0:0:80::/60"), 60, within=56))
+    router = lan.client(kinds=[PD])
+    old, new = "2001:db8:1:80::/60", "2001:db8:2:a80::/60"
+    assert router.boot() == [old]
+    lan.set_prefixes({OLD: (0, 600), NEW: (300, 400), LOCAL: FOREVER})
+    assert router.renew() == [new, old]
+    lifetimes = [seconds for x in router.reply.ias[0].leases for seconds in (x.preferred_s, x.valid_s)]
+    assert lifetimes == pytest.approx([300, 400, 0, 600], rel=0.1)
+    lan.set_prefixes({NEW: FOREVER})
+    assert (router.renew(), withdrawn(router.reply)) == ([new], [old])
+    assert problems(lan) == "[]"
+
+
+@pytest.mark.parametrize("site", [4])
+@pytest.mark.parametrize("dead", [0, 1])
+def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_returns(dead, site):
+    lan = lan_with(2, WHOLE)
+    routers = [lan.client(kinds=[PD]) for _ in range(3)]
+    assert all(router.boot() for router in routers)
+    lan.kill(dead)
+    lan.run_for(20)
+    lan.set_prefixes({f"2001:db8:{site}::": FOREVER})
+    held = [each for router in routers for each in router.rebind()]
+    assert len({each for each in held if each.startswith(f"2001:db8:{site}:")}) == len(routers)
+    lan.start(dead)
+    lan.run_for(30)
+    lan.kill(1 - dead)
+    assert [each for router in routers for each in router.rebind()] == held
+
+
+def test_an_address_of_length_60_gives_its_64_and_leaves_the_rest_to_routers():
+    lan = lan_with(1, PrefixPool(prefix("::/60"), 62, within=60))
+    link = replace(lan.client_link6(0), addresses=((address("2001:db8:2:10::1"), 60),), lifetimes=())
+    lan.feed(0, e.ClientLink6Up(link))
+    lan.run_for(8)
+    assert address(lan.client(kinds=[NA]).boot()[0]) in prefix("2001:db8:2:10::/64")
+    held = [each for _ in range(4) for each in lan.client(kinds=[PD]).boot()]
+    assert sorted(held) == [f"2001:db8:2:{x}::/62" for x in ("14", "18", "1c")]
+
+
+def test_a_relative_pool_that_overlaps_another_or_has_no_prefix_is_reported():
+    lan = lan_with(1, WHOLE, PrefixPool(prefix("2001:db8:1:80::/64"), 64))
+    assert [lan.client(kinds=[PD]).boot() for _ in range(2)] == [["2001:db8:1:80::/64"], []]
+    assert "overlaps another pool" in problems(lan)
+    lan.set_prefixes({LOCAL: FOREVER})
+    assert "no global prefix" in problems(lan)
+
+
+@pytest.mark.parametrize(
+    ("pool", "is_lost"),
+    [("2001:db8:1::/56", True), ("2001:db8:1:80::/57", True), ("2001:db8:1000::/40", False), ("fd00::/56", False)],
+)
+def test_a_written_pool_that_has_lost_its_prefix_is_reported_also_after_a_restart(pool, is_lost):
+    lan = lan_with(1, PrefixPool(prefix(pool), 60))
+    assert pool not in problems(lan)
+    for first in ("2001:db8:1:100::", NEW):
+        lan.set_prefixes({first: FOREVER})
+        assert (pool in problems(lan)) == is_lost
+    lan.start(0)
+    assert (pool in problems(lan)) == is_lost
