@@ -99,6 +99,22 @@ def test_leases_go_to_the_store_of_the_systemd_instance(
     assert f"ddhcp@lan; otherwise use --store {tmp_path}/stores/lan/" in capsys.readouterr().out
 
 
+def test_the_directory_of_the_service_is_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(command, "SERVICE_DIRECTORY", tmp_path / "ddhcp")
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    assert run("-o", "ddhcp/lan.toml", "dnsmasq.conf") == 0
+    assert run("-o", "mistyped/lan.toml", "dnsmasq.conf") == 2
+
+
+def test_leases_are_imported_for_a_configuration_that_is_kept(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    Path("dnsmasq.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
+    assert run("dnsmasq.conf") == 0
+    Path("dnsmasq.conf").write_text("domain=lan\n")  # its DHCP is switched off
+    assert run("--keep-config", "dnsmasq.conf", "dnsmasq.leases") == 0
+    assert "1 active lease" in capsys.readouterr().out
+
+
 def test_a_dry_run_writes_nothing(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("dnsmasq.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))

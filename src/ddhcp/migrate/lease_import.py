@@ -9,6 +9,7 @@ from pathlib import Path
 
 from ..core import NodeConfig
 from ..core.effects import SaveBlock, SaveLease, StoreEffect
+from ..core.events import Start
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredBlock, StoredLease
 from ..dhcp import Message, binding_identity
@@ -63,6 +64,12 @@ def import_leases(
         store.close()
     _chown_to_directory_owner(path)
     return counts
+
+
+def start_with(leases: Iterable[Lease], config: NodeConfig, ends_at: float) -> Start:
+    """Return the event that starts a node as after an import of these leases, if all ran until ``ends_at``."""
+    rows = [row for lease in leases if (row := _row(lease, config, "leased", ends_at)) is not None]
+    return Start(tuple(StoredBlock(*each) for each in _claim_expiries(rows, config).items()), tuple(rows))
 
 
 def _admitted(

@@ -10,7 +10,6 @@ import sqlite3
 import sys
 import time
 from collections.abc import Sequence
-from dataclasses import asdict
 from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network, ip_interface, ip_network
 from pathlib import Path
 
@@ -22,14 +21,16 @@ from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config, pool_network
 from ..settings import Settings, load, parse, schema
 from ..settings.families import networks4, networks6
-from .host_network import local_host_network
+from .capture.comparison import compare
+from .capture.formats import is_capture
+from .host_network import HostNetwork, local_host_network
 from .ipv6.following import with_leased_prefixes
 from .ipv6.leases import report as report_leases6
-from .lease_import import LeaseCounts, import_leases
+from .lease_import import import_leases
 from .model import ImportFailed, ImportModel
 from .reader_dispatch import read_all
-from .report import by_severity
-from .writer import Output, Overrides, summary, write
+from .result import Result
+from .writer import Output, Overrides, write
 
 SERVICE_DIRECTORY, SERVICE_STORES = Path("/etc/ddhcp"), Path("/var/lib/ddhcp")  # of the unit ddhcp@NAME
 _EXAMPLES = """\
@@ -42,11 +43,15 @@ examples:
   ddhcp-import -n /etc/config/dhcp /etc/config/network      preview
   ddhcp-import -o /etc/ddhcp/lan.toml /var/lib/misc/dnsmasq.leases
                              only the leases, for an existing configuration
+  ddhcp-import -n /etc/dnsmasq.conf dhcp.pcap               what would change?
 
-Review the report and the generated file. Then stop the old server, import
-its leases, and start ddhcp.
+With a capture of the old server's DHCPv4 traffic (pcap or pcapng), the
+requests are played to ddhcp offline, and the replies are compared. Nothing is
+sent, and no leases are imported.
 
-Exit status: 0 imported, 2 failed."""
+To import and switch over in one step: ddhcp init --from FILE...
+
+Exit status: 0 done, 1 the capture shows differences, 2 failed."""
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -60,13 +65,16 @@ def build_parser() -> argparse.ArgumentParser:
         epilog=_EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("files", metavar="FILE", nargs="+", help="configurations and leases, in any order")
+    parser.add_argument("files", metavar="FILE", nargs="+", help="configurations, leases and captures, in any order")
     parser.add_argument(
         "-o", "--output", metavar="PATH", type=Path, default=Path("ddhcp.toml"),
-        help="configuration to write, or to read if FILEs hold\nonly leases (default: ddhcp.toml)",
+        help="configuration to write, or to read if FILEs hold\nonly leases or captures (default: ddhcp.toml)",
     )  # fmt: skip
     parser.add_argument("-f", "--force", action="store_true", help="overwrite an existing configuration")
-    parser.add_argument("-n", "--dry-run", action="store_true", help="write nothing, print the configuration")
+    parser.add_argument(
+        "-n", "--dry-run", action="store_true", help="write nothing, print the configuration or comparison"
+    )
+    parser.add_argument("--keep-config", action="store_true", help="take only leases and captures from FILEs")
     parser.add_argument(
         "-c",
         "--client-interface",
@@ -113,9 +121,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     given = build_parser().parse_args(arguments)
     progress = output.Progress(is_quiet=given.json)
     try:
-        _run(given, progress)
+        status = _run(given, progress)
         sys.stdout.flush()
-        return 0
+        return status
     except BrokenPipeError:  # the reader has closed the pipe
         output.discard()
         return output.EXIT_BROKEN_PIPE
@@ -126,45 +134,61 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 2
 
 
-def _run(given: argparse.Namespace, progress: output.Progress) -> None:
+def _run(given: argparse.Namespace, progress: output.Progress) -> int:
+    files = list(map(Path, given.files))
+    captures = list(filter(is_capture, files))
+    host_network, model = _host_network(given), ImportModel(progress=progress.update)
+    model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
+    has_settings = read_all([each for each in files if each not in captures], model, host_network, time.time())
+    found = len(model.leases) + len(model.dhcp6.leases)
+    generated = None
+    with progress.waiting("checking the configuration"):
+        if has_settings and not given.keep_config:
+            generated = write(model, host_network, _overrides(given))
+            settings = parse(generated.configuration.encode(), str(given.output))
+        elif given.output.exists() or given.keep_config:
+            settings = load(given.output)
+        else:
+            what = "only leases" if found else "only captures" if captures else "neither a configuration nor leases"
+            raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
+        config = with_leased_prefixes(_config(settings), model.dhcp6.leases.values())
+    result = Result(model, config, given.output, is_converted=generated is not None)
+    if captures:
+        result.comparison = compare(captures, config, model, given.network)
+        progress.clear()
+    elif generated is not None and given.dry_run:
+        print(generated.configuration, end="")
+        return 0
+    if generated is not None and not given.dry_run:
+        _save(given, generated)
+    report_leases6(model, config, time.time())
+    if found and not given.dry_run and result.comparison is None:  # during a comparison the old server still runs
+        result.store = _store_path(settings, config, given.output, _absolute_path(given.store))
+        result.is_service_store = result.store == _service_store(given.output)
+        with progress.waiting(f"writing {found} leases"):
+            result.counts = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, result.store)
+    print(json.dumps(result.document()) if given.json else "\n".join(result.lines()))
+    return 1 if result.comparison is not None and result.comparison.differences else 0
+
+
+def _host_network(given: argparse.Namespace) -> HostNetwork:
     host_network = local_host_network()
     for address in given.address:
         if isinstance(address, IPv6Interface):
             host_network.add6(address)
         else:
             host_network.add("", address)
-    model = ImportModel(progress=progress.update)
-    model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
-    generated = Output("", "")
-    has_settings = read_all(list(map(Path, given.files)), model, host_network, time.time())
-    found = len(model.leases) + len(model.dhcp6.leases)
-    overrides = Overrides(
+    return host_network
+
+
+def _overrides(given: argparse.Namespace) -> Overrides:
+    return Overrides(
         tuple(filter(None, given.client_interface)),
         given.server_interface,
         given.network,
         _absolute_path(given.store),
         str(_key_path(given)),
     )
-    with progress.waiting("checking the configuration"):
-        if has_settings:
-            generated = write(model, host_network, overrides)
-            settings = parse(generated.configuration.encode(), str(given.output))
-        elif given.output.exists():
-            settings = load(given.output)
-        else:
-            what = "only leases" if found else "neither a configuration nor leases"
-            raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
-        config, result = with_leased_prefixes(_config(settings), model.dhcp6.leases.values()), None
-    if has_settings:
-        _save(given, generated)
-    report_leases6(model, config, time.time())
-    if found and not given.dry_run:
-        path = _store_path(settings, config, given.output, overrides.store)
-        with progress.waiting(f"writing {found} leases"):
-            result = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, path)
-        _print_result(given, model, config, result, str(path), has_settings=has_settings)
-    elif not (given.dry_run and has_settings):
-        _print_result(given, model, config, result, "", has_settings=has_settings)
 
 
 def _open_private(path: str, flags: int) -> int:
@@ -182,14 +206,12 @@ def _key_path(given: argparse.Namespace) -> Path:
 
 
 def _save(given: argparse.Namespace, generated: Output) -> None:
-    """Write the configuration and its TSIG key, or print the configuration."""
-    text = generated.configuration
-    if given.dry_run:
-        print(text, end="")
-        return
+    """Write the configuration and its TSIG key."""
+    if given.output.absolute().parent == SERVICE_DIRECTORY:  # pip and pipx do not create it
+        SERVICE_DIRECTORY.mkdir(exist_ok=True)
     try:
         with given.output.open("w" if given.force else "x", encoding="utf-8") as file:
-            file.write(text)
+            file.write(generated.configuration)
         if generated.key:
             with open(_key_path(given), "w" if given.force else "x", encoding="utf-8", opener=_open_private) as file:
                 file.write(generated.key)
@@ -221,62 +243,6 @@ def _store_path(settings: Settings, config: NodeConfig, output: Path, wanted: st
 
 def _service_store(output: Path) -> Path:
     return SERVICE_STORES / output.stem / "leases.sqlite"
-
-
-def _print_result(
-    given: argparse.Namespace, model: ImportModel, config: NodeConfig, results: tuple[LeaseCounts, LeaseCounts] | None,
-    store: str, *, has_settings: bool,
-) -> None:  # fmt: skip
-    policy = config.policy
-    subnets6 = [*(each for each in policy.subnets6 if not each.is_followed), *policy.followed6]
-    if given.json:
-        notes = [
-            {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
-            for note in by_severity(model.notes)
-        ]
-        leases, leases6 = map(asdict, results) if results is not None else (None, None)
-        document = {
-            "servers": list(dict.fromkeys(model.servers)),
-            "configuration": str(given.output) if has_settings else None,
-            "network": str(config.pool), "reservations": len(policy.reservations), "classes": len(policy.classes),
-            "store": store or None, "leases": leases, "leases6": leases6,
-            "notes": notes, "more_notes": model.more_notes, "subnets": [str(x.network) for x in policy.subnets],
-            "subnets6": [str(each.network) for each in subnets6],
-            "next_steps": [{"text": text, "lines": lines} for text, lines in model.next_steps.items()],
-        }  # fmt: skip
-        print(json.dumps(document))
-        return
-    if has_settings:
-        subnets = _count(len(policy.subnets) + len(subnets6), "subnet")
-        print(f"{given.output}: {subnets}, {_count(len(policy.reservations), 'reservation')}")
-    elif results is None:
-        print(f"{_count(len(model.leases) + len(model.dhcp6.leases), 'lease')} found, none imported")
-    if results is not None:
-        if model.leases:
-            _print_counts(results[0], store, "lease", "not in any configured subnet")
-        if model.dhcp6.leases:
-            _print_counts(results[1], store, "DHCPv6 lease", "not in a range, prefix pool or reservation")
-        if Path(store) == _service_store(given.output):
-            print(f"  This is the store of ddhcp@{given.output.stem}; otherwise use --store {store}")
-    for line in summary(model, all_locations=False):
-        print(line)
-    files = [file for file in (model.lease_file, model.dhcp6.lease_file if subnets6 else "") if file]
-    if results is None and files:
-        print("\nStop the old DHCP service, then import its leases:")
-        print(f"  ddhcp-import -o {given.output} {' '.join(files)}")
-
-
-def _print_counts(result: LeaseCounts, store: str, what: str, elsewhere: str) -> None:
-    past = f", {_count(result.remembered, 'client')} remembered" if result.remembered else ""
-    print(f"{store}: {_count(result.running, f'active {what}')}{past}")
-    if result.kept:
-        print(f"  {_count(result.kept, 'lease')} skipped: the store has a longer lease for another client")
-    if result.elsewhere:
-        print(f"  {_count(result.elsewhere, 'lease')} skipped: {elsewhere}")
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'s' if number != 1 else ''}"
 
 
 if __name__ == "__main__":

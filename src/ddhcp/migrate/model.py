@@ -254,6 +254,7 @@ class ImportModel:
     dns_domain: Callable[[IPv4Address], str] | None = None
     # Adds the steps that switch the old server off in a network, or with None in all.
     advise: Callable[[IPv4Network | IPv6Network | None], None] = lambda within: None
+    other_services: set[str] = field(default_factory=set)  # that would end with the old server, such as DNS
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
     lease_file: str = ""
@@ -277,8 +278,7 @@ class ImportModel:
         """Report a failover or high-availability section, and explain how to start the second node."""
         self.note(location, statement, "replaced by ddhcp's own failover", Severity.OPERATION)
         step = (
-            "Failover: stop both old servers and import the leases on this one only. Copy this configuration to the "
-            "second server, adjust its interface names and start ddhcp there; it receives the leases over "
-            "server-interface, which must be a link that both share:"
+            "Failover: stop both old servers and import the leases on this one only. The second server receives "
+            "configuration and leases when it joins, with the command that `ddhcp init` prints:"
         )
-        self.next_steps[step] = ["ddhcp -F FILE", "ddhcpctl status"]
+        self.next_steps[step] = ["ddhcp join SERVER TOKEN"]

@@ -79,6 +79,11 @@ def _format_locations(notes: list[Note]) -> str:
     return "; ".join(f"{file}:{', '.join(numbers)}" for file, numbers in lines.items())
 
 
+def counted(number: int, what: str) -> str:
+    """Format a number with a regular noun: "2 leases"."""
+    return f"{number} {what}{'s' if number != 1 else ''}"
+
+
 def wrap(text: str, indent: str = "") -> list[str]:
     """Wrap a paragraph without breaking paths or setting names."""
     lines = textwrap.wrap(printable(text), WIDTH - len(indent), break_long_words=False, break_on_hyphens=False)

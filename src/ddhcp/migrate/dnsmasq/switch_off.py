@@ -33,6 +33,8 @@ class SwitchOff:
         commands = [each for each, address in self.commands.items() if address is None or is_within(address, within)]
         services = self.services | ({"a PXE menu"} if self.has_menu else set())
         services |= {"DHCP in other networks"} if stay else set()
+        model.other_services = services | ({"a relay agent or PXE proxy"} if self.keeps_port else set())
+        model.other_services |= {"router advertisements"} if model.dhcp6.next_steps else set()
         if services and (commands or lines):
             how = "run" if commands else "remove these lines and restart it"
             step = f"The old server also provides {', '.join(sorted(services))}. To switch off only what ddhcp"

@@ -1,0 +1,146 @@
+"""Compare captures with a configuration, and group what would change."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from pathlib import Path
+
+from ...console.optional_dependencies import install_hint
+from ...core.config import NodeConfig
+from ...core.policy import Network, Policy, finder
+from ...core.pool import dotted
+from ...dhcp import host_label, printable
+from ..model import ImportFailed, ImportModel, is_within
+from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER, Background, Difference, differences
+from .links import Links
+from .replay import replay
+from .traffic import Exchange, Traffic, device_of
+
+MAX_SERVER_ADDRESSES = 4096  # each becomes a link of the node
+PER_DEVICE = (NO_ANSWER, ADDRESS, STARTS_OVER, NEW_ANSWER, "host-name")  # grouped whatever their values; worst first
+
+
+@dataclass
+class Change:
+    """A difference for one device. ``address``: its old one. ``reason``: the core's, if it refused a message."""
+
+    mac: str
+    name: str
+    address: str | None
+    old: str | None
+    new: str | None
+    reason: str
+
+
+@dataclass
+class Group:
+    """The devices that have the same difference."""
+
+    what: str
+    devices: list[Change] = field(default_factory=list)
+
+
+@dataclass
+class Comparison:
+    """The result, as ``--json`` prints it. ``servers``: the addresses that answered in the capture."""
+
+    files: list[str]
+    requests: int
+    devices: int
+    changed_devices: int
+    servers: list[str]
+    differences: list[Group]
+    untested_subnets: list[str]
+    warnings: list[str]
+
+
+def compare(
+    paths: Sequence[Path], config: NodeConfig, model: ImportModel, within: IPv4Network | IPv6Network | None
+) -> Comparison:
+    """Play the captured requests of the devices in ``within`` to the core. Raises :class:`ImportFailed`."""
+    traffic, warnings = _read(paths, model)
+    answered = [each for each in traffic.answered() if is_within(IPv4Address(each.address), within)]
+    if not answered:
+        advice = "capture both directions of UDP port 67 on the old server, while devices connect or renew"
+        raise ImportFailed("\n".join([*warnings, f"the capture has no DHCPv4 request with its reply; {advice}"]))
+    if len({each.server for each in answered}) > MAX_SERVER_ADDRESSES:
+        raise ImportFailed(f"over {MAX_SERVER_ADDRESSES} servers answer in the capture; filter it by the old server")
+    links = Links(config.policy, answered)
+    unanswered = list(_located(traffic, links))
+    if lost := len(traffic.unanswered()) - len(unanswered):
+        warnings.append(f"devices that got no reply were left out ({lost}), as the capture does not show their subnet")
+    exchanges = answered + unanswered
+    groups = _group(_changes(config, links, exchanges, model))
+    tested = {subnet.network for each in answered if (subnet := links.subnet_at(each.address)) is not None}
+    return Comparison(
+        files=[str(each) for each in paths],
+        requests=len(exchanges),
+        devices=len({device_of(each.request.message) for each in exchanges}),
+        changed_devices=len({change.mac for group in groups for change in group.devices}),
+        servers=[dotted(each) for each in sorted(links.servers())],
+        differences=groups,
+        untested_subnets=[str(each) for each in _served_networks(config.policy) if each not in tested],
+        warnings=warnings,
+    )
+
+
+def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]]:
+    try:
+        from .packets import read_packets  # an import without a capture needs no dpkt
+    except ModuleNotFoundError as error:
+        raise ImportFailed(install_hint(error)) from None
+    traffic, warnings = Traffic(), list[str]()
+    for path in paths:
+        for packet in read_packets(path, warnings.append, model.progress):
+            traffic.add(packet)
+    return traffic, warnings
+
+
+def _served_networks(policy: Policy) -> list[Network]:
+    """Leave out the subnets that only keep ddhcp from serving an interface's network."""
+    addresses = [each.address for each in policy.reservations if each.address is not None]
+    addresses += (span.first for each in policy.classes for span in each.ranges)
+    used = set(map(finder([each.network for each in policy.subnets]), addresses))
+    return [each.network for at, each in enumerate(policy.subnets) if each.is_dynamic or each.relays or at in used]
+
+
+def _located(traffic: Traffic, links: Links) -> Iterator[Exchange]:
+    """Yield the unanswered requests whose link is known: a broadcast names none, but its answered neighbours do."""
+    by_segment = traffic.servers_by_segment()
+    for request in traffic.unanswered():
+        servers = {request.destination} if request.message.giaddr else by_segment.get(request.segment, set())
+        if servers <= links.servers() and len({links.of(each).name for each in servers}) == 1:
+            yield Exchange(request, None, min(servers))
+
+
+def _changes(
+    config: NodeConfig, links: Links, exchanges: Sequence[Exchange], model: ImportModel
+) -> Iterator[tuple[str, Change]]:
+    lease_times_s = {each.reply.lease_time_s for each in exchanges if each.reply is not None}
+    names: dict[bytes, set[bytes]] = {}
+    for each in exchanges:
+        request = each.request.message
+        names.setdefault(device_of(request), set()).update(filter(None, (request.name, request.hostname)))
+    for done, (exchange, outcome) in enumerate(replay(config, links, exchanges, model.leases)):
+        model.progress(f"comparing request {done} of {len(exchanges)}")
+        sent = names[device_of(exchange.request.message)]
+        for difference in differences(exchange, outcome, Background(lease_times_s, set(map(host_label, sent)))):
+            yield difference.what, _change(exchange, min(sent, default=b""), difference)
+
+
+def _change(exchange: Exchange, name: bytes, difference: Difference) -> Change:
+    mac, address = device_of(exchange.request.message).hex(":"), dotted(exchange.address) if exchange.address else None
+    return Change(mac, printable(name), address, difference.old, difference.new, difference.reason)
+
+
+def _group(changes: Iterator[tuple[str, Change]]) -> list[Group]:
+    found: dict[tuple[str, object], dict[str, Change]] = {}
+    for what, change in changes:
+        devices = found.setdefault((what, None if what in PER_DEVICE else (change.old, change.new)), {})
+        first = devices.setdefault(change.mac, change)
+        first.reason = first.reason or change.reason
+    groups = [Group(what, list(devices.values())) for (what, _), devices in found.items()]
+    rank = {what: at for at, what in enumerate(PER_DEVICE)}
+    return sorted(groups, key=lambda group: (rank.get(group.what, len(rank)), -len(group.devices), group.what))

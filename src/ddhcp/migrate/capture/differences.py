@@ -1,0 +1,135 @@
+"""Decide which differences between two replies a device would notice."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from dataclasses import dataclass
+
+from ...core.pool import dotted
+from ...dhcp import OPTIONS, Kind, Message, format_option, host_label, option_name, suboptions
+from ...dhcp import constants as c
+from ..toml_values import duration
+from .replay import Outcome
+from .traffic import Exchange
+
+NO_ANSWER, STARTS_OVER, ADDRESS, NEW_ANSWER = "no-answer", "starts-over", "address", "new-answer"
+LEASE_TIME, NEXT_SERVER, BOOT_FILE = "lease-time", "next-server", "boot-file"
+
+_CLIENT_UUID, _IPXE = 97, 175
+# Options that carry the protocol, and no configuration.
+_PROTOCOL = frozenset((
+    c.OPT_REQUESTED_ADDRESS, c.OPT_OVERLOAD, c.OPT_MESSAGE_TYPE, c.OPT_SERVER_ID, c.OPT_PARAMETER_LIST, c.OPT_MESSAGE,
+    c.OPT_MAX_SIZE, c.OPT_CLIENT_ID, c.OPT_RAPID_COMMIT, c.OPT_FQDN, c.OPT_RELAY_AGENT, c.OPT_SUBNET_SELECTION,
+))  # fmt: skip
+_TIMER_SHARES = {c.OPT_T1: 0.5, c.OPT_T2: 0.875}  # of the lease time, by default (RFC 2131 4.4.5)
+_TIMER_SPREAD = 0.07  # ddhcp spreads default timers by 5% of the lease time, and dnsmasq by a sixteenth
+_LEAST_REMAINDER = 0.75  # of a lease that dhcpd and Kea repeat instead of extending it, by their default threshold
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """``what``: one of this module's names, or an option's. ``old`` and ``new`` are None for an absent value."""
+
+    what: str
+    old: str | None
+    new: str | None
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Background:
+    """From the rest of the capture: all lease times that the old server gave, and the names that the device sent."""
+
+    lease_times_s: Set[int | None]
+    names: Set[str | None]
+
+
+def differences(exchange: Exchange, outcome: Outcome, background: Background) -> Iterator[Difference]:
+    """Yield what changes for a device in one exchange."""
+    request, old, new = exchange.request.message, exchange.reply, outcome.reply
+    if old is None:
+        if new is not None:
+            yield Difference(NEW_ANSWER, None, _address(new.yiaddr))
+        return
+    address = _address(exchange.address)
+    if new is None:
+        yield Difference(NO_ANSWER, address, None, outcome.reason)
+        return
+    if old.has(c.OPT_IPV6_ONLY) and new.has(c.OPT_IPV6_ONLY):  # the device uses neither offer (RFC 8925 3.2)
+        return
+    if request.message_type != c.INFORM:
+        if old.yiaddr != new.yiaddr:
+            yield Difference(ADDRESS, address, _address(new.yiaddr), outcome.reason)
+        elif outcome.starts_over:
+            yield Difference(STARTS_OVER, address, address, outcome.reason)
+        yield from _times(old, new, background)
+    was, now = _options(old, request, background), _options(new, request, background)
+    is_own_by_default = not new.siaddr and old.siaddr in (exchange.server, old.server_identifier)
+    if old.siaddr != new.siaddr and (c.OPT_BOOT_FILE in was or not is_own_by_default):
+        yield Difference(NEXT_SERVER, _address(old.siaddr), _address(new.siaddr))
+    for code in sorted(was.keys() | now.keys()):
+        if _meaning(code, was.get(code)) != _meaning(code, now.get(code)):
+            name = BOOT_FILE if code == c.OPT_BOOT_FILE else option_name(code)
+            yield Difference(name, _text(code, was.get(code)), _text(code, now.get(code)))
+
+
+def _times(old: Message, new: Message, background: Background) -> Iterator[Difference]:
+    was_s, now_s = old.lease_time_s or c.INFINITE_LEASE_S, new.lease_time_s or c.INFINITE_LEASE_S
+    if was_s != now_s:
+        looks_like_remainder = was_s % 60 != 0 and _LEAST_REMAINDER * now_s <= was_s < now_s
+        if not (looks_like_remainder and now_s in background.lease_times_s):
+            yield Difference(LEASE_TIME, duration(was_s), duration(now_s))
+    elif was_s != c.INFINITE_LEASE_S:
+        for code in _TIMER_SHARES:
+            timers = _timer_s(old, code, was_s), _timer_s(new, code, was_s)
+            if abs(timers[0] - timers[1]) > 1:  # percentages are rounded
+                yield Difference(option_name(code), duration(timers[0]), duration(timers[1]))
+
+
+def _timer_s(reply: Message, code: int, lease_s: int) -> int:
+    """Return T1 or T2, without the random spread around its default."""
+    default = int(lease_s * _TIMER_SHARES[code])
+    sent = int.from_bytes(reply.options.get(code, b"")) or default
+    return default if abs(sent - default) <= _TIMER_SPREAD * lease_s + 1 else sent
+
+
+def _options(reply: Message, request: Message, background: Background) -> dict[int, bytes]:
+    """Return the options that tell the device something, with the boot fields as options 66 and 67."""
+    fields = {c.OPT_TFTP_SERVER: reply.sname, c.OPT_BOOT_FILE: reply.file}
+    options = {code: value for code, value in reply.options.items() if code not in _PROTOCOL}
+    for code, value in fields.items():
+        options[code] = options.get(code, value).partition(b"\0")[0]
+    for code in (c.OPT_LEASE_TIME, *_TIMER_SHARES):
+        options.pop(code, None)
+    host_bits = ~int.from_bytes(options.get(c.OPT_SUBNET_MASK, b"")) & c.BROADCAST_ADDRESS
+    known = {
+        c.OPT_BROADCAST: ((reply.yiaddr or request.ciaddr) | host_bits).to_bytes(4),
+        c.OPT_MS_CLASSLESS_ROUTES: options.get(c.OPT_CLASSLESS_ROUTES),
+        c.OPT_VENDOR_CLASS: request.options.get(c.OPT_VENDOR_CLASS),
+        _CLIENT_UUID: request.options.get(_CLIENT_UUID),
+    }
+    name = options.get(c.OPT_HOSTNAME, b"")
+    is_unwanted = request.parameter_list and c.OPT_HOSTNAME not in request.parameter_list
+    if is_unwanted or host_label(name) in background.names:
+        known[c.OPT_HOSTNAME] = name
+    return {code: value for code, value in options.items() if value and value != known.get(code)}
+
+
+def _meaning(code: int, value: bytes | None) -> object:
+    """Return a value that is equal for equivalent encodings, such as compressed names and reordered sub-options."""
+    if value is not None and code in (c.OPT_VENDOR_SPECIFIC, _IPXE):
+        parts = suboptions(value, has_pad_and_end=True)
+        if value[sum(2 + len(each) for each in parts.values()) :] in (b"", bytes((c.OPT_END,))):
+            return parts
+    return _text(code, value)
+
+
+def _text(code: int, value: bytes | None) -> str | None:
+    if value is None:
+        return None
+    is_text = code in OPTIONS and OPTIONS[code].kind is Kind.STRING
+    return format_option(code, value.rstrip(b"\0") if is_text else value)  # RFC 2132 2: trailing NULs mean nothing
+
+
+def _address(address: int) -> str | None:
+    return dotted(address) if address else None

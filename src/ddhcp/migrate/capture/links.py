@@ -1,0 +1,66 @@
+"""Infer the old server's interfaces from its traffic, so that a node can take its place."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+from dataclasses import replace
+
+from ...core.events import ClientLink
+from ...core.policy import Network, Policy, Subnet, finder, network_of
+from ...dhcp import constants as c
+from ...primitives.identifiers import Address
+from .traffic import Exchange
+
+_MAC = b"\x02\0\0\0\0\0"
+_HOST_PREFIX_LEN = 32
+
+
+class Links:
+    """One link for each network in which the old server has an address. Both servers of an old pair share it."""
+
+    def __init__(self, policy: Policy, exchanges: Sequence[Exchange]) -> None:
+        self._subnets = policy.subnets
+        self._find = finder([each.network for each in policy.subnets])
+        self._networks: dict[int, Network] = {}  # by the server's address
+        self._names: dict[Network, str] = {}
+        self._links: dict[str, ClientLink] = {}
+        for each in sorted(exchanges, key=lambda each: not each.is_on_link):
+            self._learn(each)
+        for network, server in {network: server for server, network in self._networks.items()}.items():
+            self._add(self._names.setdefault(network, str(network)), Address(server), network.prefix_len)
+
+    def _learn(self, exchange: Exchange) -> None:
+        if exchange.server not in self._networks:
+            self._networks[exchange.server] = self._network_of_server(exchange)
+        subnet = self.subnet_at(exchange.address)
+        if exchange.is_on_link and subnet is not None and subnet.interface:
+            self._names.setdefault(self._networks[exchange.server], subnet.interface)
+
+    def _network_of_server(self, exchange: Exchange) -> Network:
+        if (subnet := self.subnet_at(exchange.server)) is not None:
+            return subnet.network
+        mask = exchange.reply.options.get(c.OPT_SUBNET_MASK, b"") if exchange.reply and exchange.is_on_link else b""
+        return network_of(exchange.server, int.from_bytes(mask[:4]).bit_count() or _HOST_PREFIX_LEN)
+
+    def _add(self, name: str, address: Address, prefix_len: int) -> None:
+        if (link := self._links.get(name)) is None:
+            self._links[name] = ClientLink(name, address, prefix_len, _MAC)
+        else:
+            self._links[name] = replace(link, more=(*link.more, (address, prefix_len)))
+
+    def subnet_at(self, address: int) -> Subnet | None:
+        """Return the configured subnet that contains an address."""
+        at = self._find(address)
+        return None if at is None else self._subnets[at]
+
+    def of(self, server: int) -> ClientLink:
+        """Return the link of one of the old server's addresses."""
+        return self._links[self._names[self._networks[server]]]
+
+    def servers(self) -> Set[int]:
+        """Return the addresses at which the old server has answered."""
+        return self._networks.keys()
+
+    def all(self) -> list[ClientLink]:
+        """Return every link."""
+        return list(self._links.values())

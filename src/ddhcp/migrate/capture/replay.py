@@ -1,0 +1,170 @@
+"""Play captured requests to the core, in virtual time, as on the day after the old server's leases were imported.
+
+Each device starts with a lease of its old address. So an address changes only where the configuration forbids the old
+one, and not because ddhcp would have picked another free address.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Address
+
+from ...core import effects, events
+from ...core.config import NodeConfig
+from ...core.node import Node
+from ...core.policy import Conflicts, Probe
+from ...dhcp import Message, is_unicast
+from ...dhcp import constants as c
+from ...primitives.identifiers import NO_ADDRESS
+from ..lease_import import start_with
+from ..model import Lease
+from .links import Links
+from .traffic import Exchange, device_of
+
+_LEASES_END_AT = 10 * 365 * 86400.0  # after any replay
+_SERVER_LINK = events.ServerLinkUp(b"\x02\0\0\0\0\0", b"\xfe\x80" + bytes(13) + b"\x01")
+_ATTEMPTS = 3  # a device retransmits while the node claims a block
+_PACE_S = 0.001  # between two requests
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What a device gets from ddhcp in the end.
+
+    ``starts_over``: its DHCPREQUEST has failed, and ``reply`` is for its next DHCPDISCOVER.
+    ``reason``: the core's name for why a message was refused or ignored.
+    """
+
+    reply: Message | None
+    reason: str = ""
+    starts_over: bool = False
+
+
+@dataclass
+class _Round:
+    """Exchanges that one node can take: no address has two devices in them, and no device has two addresses."""
+
+    exchanges: list[Exchange] = field(default_factory=list)
+    holders: dict[int, Exchange] = field(default_factory=dict)  # by address
+
+
+def replay(
+    config: NodeConfig, links: Links, exchanges: Sequence[Exchange], imported: Mapping[IPv4Address, Lease]
+) -> Iterator[tuple[Exchange, Outcome]]:
+    """Yield each exchange with its outcome under ``config``. ``imported``: the leases of the old server's files."""
+    config = _without_delays(config, links)
+    for each in _rounds(exchanges):
+        server = _Server(config, links, [_lease(holder, imported) for holder in each.holders.values()])
+        for exchange in each.exchanges:
+            yield exchange, server.serve(exchange)
+
+
+def _without_delays(config: NodeConfig, links: Links) -> NodeConfig:
+    """Remove what depends on pace, routes and other machines: a day's requests arrive at once, at a lone node."""
+    rates = replace(config.policy.limits, discover_per_s=0, total_discover_per_s=0, nak_per_s=0, total_nak_per_s=0)
+    names = tuple(link.name for link in links.all())
+    policy = replace(config.policy, limits=rates, conflicts=Conflicts(Probe.NEVER), relay_interfaces=names)
+    return replace(config, policy=policy, serves_clients=True, has_registry=False, replicas_before_ack=0)
+
+
+def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
+    """Split the exchanges, since in a long capture addresses pass from one device to another."""
+    rounds = [_Round()]
+    placed: dict[tuple[bytes, int], int] = {}  # the round of each pair of device and address
+    first_free: dict[bytes | int, int] = {}  # by device and by address
+    for each in exchanges:
+        if each.reply is None or not each.reply.yiaddr or each.request.message.message_type == c.INFORM:
+            rounds[0].exchanges.append(each)
+            continue
+        device, address = pair = device_of(each.request.message), each.address
+        if pair not in placed:
+            placed[pair] = max(first_free.get(device, 0), first_free.get(address, 0))
+            first_free[device] = first_free[address] = placed[pair] + 1
+        if placed[pair] == len(rounds):
+            rounds.append(_Round())
+        chosen = rounds[placed[pair]]
+        chosen.exchanges.append(each)
+        chosen.holders.setdefault(address, each)
+    return rounds
+
+
+def _lease(exchange: Exchange, imported: Mapping[IPv4Address, Lease]) -> Lease:
+    """Prefer the device's imported lease, so that a client identifier which the import got wrong shows."""
+    request, address = exchange.request.message, IPv4Address(exchange.address)
+    known = imported.get(address)
+    if known is not None and known.hardware in (b"", request.hardware_address) and not known.is_declined:
+        return known
+    return Lease(address, request.htype, request.hardware_address, request.client_id or b"", None)
+
+
+class _Server:
+    """A node in the old server's place. Its effects are read, and never performed."""
+
+    def __init__(self, config: NodeConfig, links: Links, leases: Sequence[Lease]) -> None:
+        self._node, self._links = Node(config, random.Random(0)), links
+        self._now, self._xid = 0.0, 0
+        self._patience_s = config.tentative_timeout_s
+        first, *more = links.all()
+        start = start_with(leases, config, _LEASES_END_AT)
+        for event in (events.ClientLinkUp(first, tuple(more)), start, _SERVER_LINK):
+            self._node.handle(event, self._now)
+        self._wait(config.block_timeout_s + config.tentative_timeout_s)
+
+    def serve(self, exchange: Exchange) -> Outcome:
+        packet, link = exchange.request, self._links.of(exchange.server)
+        request, options = packet.message, dict(packet.message.options)
+        own = exchange.server if link.has(exchange.server) else link.address
+        if request.server_identifier not in (None, request.server_identifier_override):
+            options[c.OPT_SERVER_ID] = own.to_bytes(4)
+        is_direct = request.giaddr or is_unicast(packet.destination)
+        outcome = self._ask(replace(request, options=options), link.name, own if is_direct else c.BROADCAST_ADDRESS)
+        if outcome.reply is not None or request.message_type != c.REQUEST:
+            return outcome
+        return Outcome(self._start_over(exchange, link, own).reply, outcome.reason, starts_over=True)
+
+    def _start_over(self, exchange: Exchange, link: events.ClientLink, own: int) -> Outcome:
+        request = exchange.request.message
+        options = request.options | {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))}
+        for code in (c.OPT_SERVER_ID, c.OPT_REQUESTED_ADDRESS):
+            options.pop(code, None)
+        discover = replace(request, ciaddr=NO_ADDRESS, options=options)
+        subnet = self._links.subnet_at(exchange.address)
+        is_attached = subnet is not None and (own in subnet.network or subnet.interface == link.name)
+        if not request.giaddr and not exchange.is_on_link and not is_attached:
+            discover.giaddr = request.ciaddr  # in place of the relay agent, which a routed renewal does not name
+        return self._ask(discover, link.name, own if discover.giaddr else c.BROADCAST_ADDRESS)
+
+    def _ask(self, request: Message, link: str, destination: int) -> Outcome:
+        self._xid += 1
+        self._wait(_PACE_S)
+        data, asked_at = replace(request, xid=self._xid).encode(), self._now
+        for _ in range(_ATTEMPTS):
+            event = events.DhcpReceived(link, data, request.giaddr or request.ciaddr, destination)
+            reply = self._reply_among(self._node.handle(event, self._now))
+            if reply is not None or self._decision(request, asked_at)[0] == "ignored":
+                break
+            if (reply := self._wait(self._patience_s)) is not None:
+                break
+        _, reason = self._decision(request, asked_at)
+        return Outcome(None, reason) if reply is None or reply.message_type == c.NAK else Outcome(reply)
+
+    def _decision(self, request: Message, since: float) -> tuple[str, str]:
+        """Return the outcome and the reason that the node has recorded for a request, if any."""
+        latest = self._node.decisions.latest(request.chaddr)
+        return (latest.outcome, latest.reason) if latest is not None and latest.at >= since else ("", "")
+
+    def _wait(self, seconds: float) -> Message | None:
+        """Let time pass, at most until the latest request is answered."""
+        until = self._now + seconds
+        while (deadline := self._node.deadline()) is not None and deadline <= until:
+            self._now = max(self._now, deadline)
+            if (reply := self._reply_among(self._node.handle(events.Wake(), self._now))) is not None:
+                return reply
+        self._now = until
+        return None
+
+    def _reply_among(self, done: Sequence[effects.Effect]) -> Message | None:
+        replies = (Message.decode(each.payload) for each in done if isinstance(each, effects.SendDhcp))
+        return next((each for each in replies if each.xid == self._xid), None)

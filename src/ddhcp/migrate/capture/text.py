@@ -1,0 +1,60 @@
+"""Format a comparison for people."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..report import counted, printable, wrap
+from .comparison import PER_DEVICE, Change, Comparison, Group
+from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER
+
+MAX_GROUPS, MAX_DEVICES, MAX_LISTED = 30, 10, 20  # --json has all
+_HEADINGS = {
+    NO_ANSWER: "No answer",
+    ADDRESS: "Another address",
+    STARTS_OVER: "The same address, but only after starting over",
+    NEW_ANSWER: "An answer, where the capture has none",
+}
+
+
+def lines(comparison: Comparison) -> Iterator[str]:
+    """Yield the report, which ends with the verdict."""
+    devices = counted(comparison.devices, "device")
+    requests = counted(comparison.requests, "distinct request")
+    yield from wrap(f"Compared {requests} of {devices} with the replies of {_listed(comparison.servers)}.")
+    for group in comparison.differences[:MAX_GROUPS]:
+        yield ""
+        yield from _group_lines(group)
+    if rest := comparison.differences[MAX_GROUPS:]:
+        yield f"and {counted(len(rest), 'further difference')}; --json lists all"
+    yield ""
+    for warning in comparison.warnings:
+        yield from wrap(f"Warning: {warning}")
+    if comparison.untested_subnets:
+        yield from wrap(f"Untested, as the capture has no traffic there: {_listed(comparison.untested_subnets)}")
+    if comparison.differences:
+        yield f"{comparison.changed_devices} of {devices} would notice a change."
+    else:
+        yield "No device in the capture would notice a change."
+
+
+def _group_lines(group: Group) -> Iterator[str]:
+    heading = _HEADINGS.get(group.what, group.what)
+    if group.what not in PER_DEVICE:
+        heading += f": {_values(group.devices[0])}"
+    yield from wrap(f"{heading} ({counted(len(group.devices), 'device')})")
+    for each in group.devices[:MAX_DEVICES]:
+        value = _values(each) if group.what in PER_DEVICE and each.old != each.new else each.address
+        yield printable(
+            "  " + "  ".join(filter(None, (each.mac, value, each.name, each.reason and f"({each.reason})")))
+        )
+    if rest := group.devices[MAX_DEVICES:]:
+        yield f"  and {len(rest)} more; --json lists all"
+
+
+def _values(change: Change) -> str:
+    return f"{change.old or 'none'} -> {change.new or 'none'}"
+
+
+def _listed(items: Sequence[str]) -> str:
+    return ", ".join(items[:MAX_LISTED]) + (f" and {len(items) - MAX_LISTED} more" if items[MAX_LISTED:] else "")

@@ -1,0 +1,96 @@
+"""What a run of ``ddhcp-import`` has done, as text and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from ..core import NodeConfig
+from .capture import text
+from .capture.comparison import Comparison
+from .lease_import import LeaseCounts
+from .model import ImportModel
+from .report import by_severity, counted
+from .writer import summary
+
+
+@dataclass
+class Result:
+    """``output``: the configuration, which this run has generated if ``is_converted``. ``counts``: by family."""
+
+    model: ImportModel
+    config: NodeConfig
+    output: Path
+    is_converted: bool
+    comparison: Comparison | None = None
+    counts: tuple[LeaseCounts, LeaseCounts] | None = None
+    store: Path | None = None
+    is_service_store: bool = False
+
+    def document(self) -> dict[str, object]:
+        """Return the result for ``--json``. ``ddhcp init --from`` reads it too."""
+        model, policy = self.model, self.config.policy
+        leases, leases6 = map(asdict, self.counts) if self.counts is not None else (None, None)
+        return {
+            "servers": list(dict.fromkeys(model.servers)),
+            "configuration": str(self.output) if self.is_converted else None,
+            "network": str(self.config.pool),
+            "reservations": len(policy.reservations),
+            "classes": len(policy.classes),
+            "store": str(self.store) if self.store else None,
+            "leases": leases,
+            "leases6": leases6,
+            "notes": [
+                {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
+                for note in by_severity(model.notes)
+            ],
+            "more_notes": model.more_notes,
+            "subnets": [str(each.network) for each in policy.subnets],
+            "subnets6": self._subnets6(),
+            "next_steps": [{"text": step, "lines": lines} for step, lines in model.next_steps.items()],
+            "other_services": sorted(model.other_services),
+            "unread_lease_files": self._unread_lease_files(),
+            "report": list(summary(model, all_locations=False)),
+            "capture": self.comparison and asdict(self.comparison) | {"report": list(text.lines(self.comparison))},
+        }
+
+    def lines(self) -> Iterator[str]:
+        """Yield the result for people."""
+        model, policy = self.model, self.config.policy
+        if self.is_converted or self.comparison is not None:
+            subnets = counted(len(policy.subnets) + len(self._subnets6()), "subnet")
+            yield f"{self.output}: {subnets}, {counted(len(policy.reservations), 'reservation')}"
+        elif self.counts is None:
+            yield f"{counted(len(model.leases) + len(model.dhcp6.leases), 'lease')} found, none imported"
+        if self.counts is not None and model.leases:
+            yield from self._count_lines(self.counts[0], "lease", "not in any configured subnet")
+        if self.counts is not None and model.dhcp6.leases:
+            yield from self._count_lines(self.counts[1], "DHCPv6 lease", "not in a range, prefix pool or reservation")
+        if self.is_service_store:
+            yield f"  This is the store of ddhcp@{self.output.stem}; otherwise use --store {self.store}"
+        yield from summary(model, all_locations=False)
+        if self.comparison is not None:
+            yield ""
+            yield from text.lines(self.comparison)
+        elif self.counts is None and (files := self._unread_lease_files()):
+            yield "\nStop the old DHCP service, then import its leases:"
+            yield f"  ddhcp-import -o {self.output} {' '.join(files)}"
+
+    def _subnets6(self) -> list[str]:
+        policy = self.config.policy
+        fixed = [each for each in policy.subnets6 if not each.is_followed]
+        return [str(each.network) for each in (*fixed, *policy.followed6)]
+
+    def _unread_lease_files(self) -> list[str]:
+        """Return where the old server keeps the leases of each family of which none were read."""
+        families = (self.model, self.model.dhcp6) if self._subnets6() else (self.model,)
+        return [each.lease_file for each in families if each.lease_file and not each.leases]
+
+    def _count_lines(self, counts: LeaseCounts, what: str, elsewhere: str) -> Iterator[str]:
+        past = f", {counted(counts.remembered, 'client')} remembered" if counts.remembered else ""
+        yield f"{self.store}: {counted(counts.running, f'active {what}')}{past}"
+        if counts.kept:
+            yield f"  {counted(counts.kept, 'lease')} skipped: the store has a longer lease for another client"
+        if counts.elsewhere:
+            yield f"  {counted(counts.elsewhere, 'lease')} skipped: {elsewhere}"
