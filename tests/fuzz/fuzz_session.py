@@ -31,8 +31,8 @@ from ddhcp.core.policy import (
     Reservation,
     Subnet,
 )
-from ddhcp.core.records import StoredLease
-from ddhcp.core.state.lease import belongs
+from ddhcp.core.state.lease import LEASED, Lease
+from ddhcp.core.state.relation import relation
 from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.logs.recent import RecentEvents
@@ -437,7 +437,7 @@ class Session:
 
 def _is_holder(holder: Held, identity: bytes, chaddr: bytes) -> bool:
     """Return whether the server would recognize this client as the lease's holder."""
-    return belongs(StoredLease(0, holder.identity, holder.chaddr, "leased", 0.0), identity, chaddr)
+    return relation(Lease(0, holder.identity, holder.chaddr, LEASED, 0.0), identity, chaddr).owns
 
 
 def _dotted(address: int) -> str:

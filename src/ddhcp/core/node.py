@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..dhcp import keys
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import Memo
@@ -468,7 +469,9 @@ class Node:
         """Return the recent IAs: the chaddr of each in ``decisions``, its client, and its option code."""
         dhcp6 = self._components.dhcp6
         recent = {} if dhcp6 is None else dhcp6.associations.recent
-        return [(chaddr, location.of(identity), identity[1]) for chaddr, (identity, location) in recent.items()]
+        return [
+            (chaddr, location.of(identity), keys.ia_kind(identity)) for chaddr, (identity, location) in recent.items()
+        ]
 
     def leases(self) -> list[StoredLease]:
         """Return every binding of this node's address blocks, whatever its state."""

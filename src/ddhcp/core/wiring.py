@@ -35,7 +35,6 @@ from .clients.allocation.wait_queue import WaitQueue
 from .clients.allocation.wished_blocks import WishedBlocks
 from .clients.conflicts.arp_probe import ArpProbes
 from .clients.conflicts.detector import ConflictDetector
-from .clients.conflicts.duplicate_client_id import DuplicateClientIds
 from .clients.conflicts.probed_addresses import ProbedAddresses
 from .clients.conflicts.proxy_arp import ProxyArpDetector
 from .clients.exchange import Exchanges
@@ -229,8 +228,8 @@ class Components(State):
         admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies4)
 
         # clients: conflict detection
-        probed, duplicate_ids = ProbedAddresses(self, probes, termination), DuplicateClientIds(self, probes)
-        conflicts = self.conflicts = ConflictDetector(self, termination, probes, probed, duplicate_ids)
+        probed = ProbedAddresses(self, probes, termination)
+        conflicts = self.conflicts = ConflictDetector(self, termination, probes, probed)
 
         # clients: allocation
         search = AddressSearch(self, granting, termination, conflicts)

@@ -18,9 +18,10 @@ from ._message import DecodeError, Message, is_unicast, pack_option, read_u32
 from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
-from ._request import MAX_CLIENT_ID, REASONS, binding_identity, hardware_identity, identity, parse_request
+from ._request import MAX_CLIENT_ID, REASONS, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
 from ._suboptions import BY_ENTERPRISE, suboption_at, suboptions, vendor_identifying
+from .keys import binding_identity, hardware_identity, identity
 
 __all__ = [
     "BY_ENTERPRISE",

@@ -1,4 +1,4 @@
-"""Validate incoming requests and derive the client's identity."""
+"""Validate incoming requests."""
 
 from __future__ import annotations
 
@@ -22,7 +22,6 @@ REASONS: Final = frozenset(
 "reply" is a BOOTREPLY on the server port, which reveals another DHCP server.
 """
 
-_ETHERNET_KEY: Final = b"\x01\x01"  # key prefix of a client identified by its Ethernet address
 _REQUEST_TYPES: Final = frozenset(c.REQUEST_TYPES)
 
 
@@ -79,37 +78,3 @@ def _check_hardware(message: Message) -> None:
 def _repeats_hardware(message: Message, client_id: bytes) -> bool:
     """Return whether the client identifier is just the hardware type and address."""
     return client_id[0] == message.htype and client_id[1:] == message.chaddr[: message.hlen]
-
-
-def hardware_identity(htype: int, hardware_address: bytes) -> bytes:
-    """Return the lookup key of a client identified only by its hardware type (one byte) and address."""
-    if htype == c.HTYPE_ETHERNET:
-        return _ETHERNET_KEY + hardware_address
-    return b"\x01" + bytes((htype,)) + hardware_address
-
-
-def identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
-    """Return the client's lookup key: its client identifier if present, else its hardware address (RFC 2131 4.2).
-
-    The two key spaces cannot collide. An identifier that only repeats hardware type and address counts as absent.
-    ``ignore_client_id``: use the hardware address whenever there is one.
-    """
-    hardware_address = message.chaddr[: message.hlen]
-    client_id = message.options.get(c.OPT_CLIENT_ID)
-    if (
-        not client_id
-        or (client_id[0] == message.htype and client_id[1:] == hardware_address)
-        or (ignore_client_id and any(hardware_address))
-    ):
-        return hardware_identity(message.htype, hardware_address)
-    return b"\x00" + client_id
-
-
-def binding_identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
-    """Return :func:`identity`, but with a first byte of 4 if the client identifier repeats the hardware address.
-
-    Such a client is the same as one without an identifier, yet differs from one with another identifier.
-    """
-    key = identity(message, ignore_client_id=ignore_client_id)
-    is_repeated = key[0] and not ignore_client_id and message.options.get(c.OPT_CLIENT_ID)
-    return b"\x04" + key[1:] if is_repeated else key

@@ -5,7 +5,8 @@ from __future__ import annotations
 from ...primitives.identifiers import Address, ScopeNumber
 from ..identity.peer import Peer
 from ..policy import Reservation
-from ..state.lease import Lease, belongs
+from ..state.lease import Lease
+from ..state.relation import Relation, relation
 
 
 class Applicant:
@@ -31,7 +32,11 @@ class Applicant:
 
     def owns(self, lease: Lease | None) -> bool:
         """Return whether ``lease``, in any state, is this client's."""
-        return lease is not None and belongs(lease, self.key, self.chaddr)
+        return relation(lease, self.key, self.chaddr).owns
+
+    def relation_to(self, lease: Lease | None) -> Relation:
+        """Return how this client relates to the client of ``lease``."""
+        return relation(lease, self.key, self.chaddr)
 
 
 class ClientRequest(Applicant):

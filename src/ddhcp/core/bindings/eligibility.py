@@ -18,8 +18,9 @@ from ..policy import Probe
 from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
 from ..state.component import Component, State
-from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken, is_used_by
+from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
+from ..state.relation import has_hardware, is_used_by
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
@@ -187,7 +188,7 @@ class Eligibility(Component):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
         if holder.state is KEPT and leases.is_reserved(address):
             return Refusal.NOT_AVAILABLE  # excluded since it was leased
-        if (is_own and holder.chaddr == client.chaddr) or self._is_same_host(client, holder):
+        if (is_own and client.relation_to(holder).has_same_hardware) or self._is_same_host(client, holder):
             return None
         if client.peer is not None:
             # The REQUEST that follows a lookup is matched by hardware address alone.
@@ -257,7 +258,7 @@ class Eligibility(Component):
         if responder is None:
             return Refusal.UNPROBED
         # The client's own MAC may stand for another client behind it.
-        is_shared = self._leases.taken_by(client.chaddr, client.scope) or (former and former.chaddr == client.chaddr)
+        is_shared = self._leases.taken_by(client.chaddr, client.scope) or client.relation_to(former).has_same_hardware
         is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
 
@@ -354,12 +355,11 @@ class Eligibility(Component):
             return False
         # An address is reserved and leased to its host; a peer that lacks the reservation forwards the REQUEST of the
         # address's former client. The peer's word counts only for what this node cannot check, and if they agree.
-        if peer is not None and holder.chaddr != client.chaddr and not reservation.lists(b"", client.chaddr):
+        if peer is not None and not has_hardware(holder, client.chaddr) and not reservation.lists(b"", client.chaddr):
             is_checked = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
             if is_checked or plan_differs(peer):
                 return False
-        is_listed = any(client.chaddr) or reservation.lists(holder.identity, holder.chaddr)
-        return is_listed and self._leases.is_reservation_holder(holder, client.chaddr)
+        return self._leases.is_reservation_holder(holder, client.key, client.chaddr)
 
     def _has_other_lease(self, client: Applicant, address: Address) -> bool:
         """Return whether the client leases another address of the scope that it may keep."""

@@ -16,8 +16,9 @@ from ..membership.address_usage import AddressUsage
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
+from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease
 from ..state.leases import SHORTEST_GRANT_S
+from ..state.relation import has_hardware, key_to_keep, relation
 from .client_request import ClientRequest
 from .lead_time import AckGate, Reply
 from .lease_time import LeaseTimes
@@ -82,12 +83,11 @@ class Granting(Component):
         client is. ``relay_info``: option 82, if it is trusted. Before it replies, the caller checks :meth:`must_wait`.
         """
         leases, holder = self._leases, self._leases.at(address)
-        is_its_own = holder is not None and holder.state in ASSIGNED and holder.chaddr == chaddr
+        is_its_own = holder is not None and holder.state in ASSIGNED and has_hardware(holder, chaddr)
         details = b"", b""
         if holder is not None and is_its_own and holder.identity != key:
-            if has_duplicate_id(holder) or (has_client_id(holder.identity) and not has_client_id(key)):
-                key = holder.identity  # the client omitted the identifier that it sent before
-            else:
+            key = key_to_keep(holder, key, chaddr)
+            if key != holder.identity:
                 details = holder.hostname, holder.relay_info  # a renewal does not repeat them
         is_new = holder is None or holder.state not in HELD or holder.identity != key
         is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
@@ -206,7 +206,7 @@ class Granting(Component):
         Hardware addresses are as easy to forge as client identifiers.
         """
         lease = self._leases.at(address)
-        if lease is not None and belongs(lease, key, chaddr):
+        if lease is not None and relation(lease, key, chaddr).owns:
             is_repeated = lease.granted_s == FIRST_LEASE_S and now - (lease.since or -math.inf) < REPEATED_S
             return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
         if self._leases.plan.reservation(address) is not None:

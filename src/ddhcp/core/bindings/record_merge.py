@@ -10,6 +10,7 @@ import logging
 import math
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
@@ -18,19 +19,8 @@ from ..state.blocks import DRIFT, TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
-from ..state.lease import (
-    DECLINED,
-    KEPT,
-    LEASED,
-    MAX_UINT32,
-    OFFERED,
-    SELF,
-    UNIDENTIFIED,
-    Lease,
-    LeaseState,
-    belongs,
-    conflict_identity,
-)
+from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, UNIDENTIFIED, Lease, LeaseState
+from ..state.relation import relation
 from .expiry_agreement import ExpiryAgreement
 from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
 
@@ -63,7 +53,7 @@ def _was_accepted_later(ours: Lease, declined: AddressRecord, now: float) -> boo
     """Return whether a client got an address again, beyond a partition, after it had declined the sender's grant."""
     granted_at = now - declined.granted_ago_ms / 1000 * (1 + DRIFT)
     is_later = bool(declined.flags & _DATES_GRANT) and ours.renewed_at > granted_at + PAUSE_AFTER_DECLINE_S / 2
-    return is_later and belongs(ours, declined.identity, declined.chaddr)
+    return is_later and relation(ours, declined.identity, declined.chaddr).owns
 
 
 class RecordMerger(Component):
@@ -90,7 +80,7 @@ class RecordMerger(Component):
             if (
                 ours is not None
                 and record.state == wire.RECORD_LEASED
-                and belongs(ours, record.identity, record.chaddr)
+                and relation(ours, record.identity, record.chaddr).owns
             ):
                 self._on_renewed(ours, record, sender, now)
             return True
@@ -136,7 +126,7 @@ class RecordMerger(Component):
         if (
             ours.state is not LEASED
             or record.state != wire.RECORD_LEASED
-            or belongs(ours, record.identity, record.chaddr)
+            or relation(ours, record.identity, record.chaddr).owns
         ):
             return False
         ahead = record.generation - self._leases.generation(record.address)
@@ -154,11 +144,11 @@ class RecordMerger(Component):
             return False
         if record.state == wire.RECORD_DECLINED:
             # The sender lacked the lease, and its probe found the client.
-            is_found = record.identity in (conflict_identity(ours.chaddr), conflict_identity(UNIDENTIFIED))
+            is_found = record.identity in (keys.for_conflict(ours.chaddr), keys.for_conflict(UNIDENTIFIED))
             return is_found or _was_accepted_later(ours, record, now)
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
         is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
-        is_same_client = belongs(ours, record.identity, record.chaddr)
+        is_same_client = relation(ours, record.identity, record.chaddr).owns
         if record.state == wire.RECORD_FREE:
             return is_confirmed or not (is_same_client and record.flags & wire.IS_RELEASED)
         is_dated = record.flags & wire.IS_CONFIRMED and not record.flags & wire.IS_AGE_OF_GRANT
@@ -168,7 +158,7 @@ class RecordMerger(Component):
     def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a record is of a binding that was released here, and shows no grant after that."""
         released_at = ours.last_release()
-        if released_at is None or ours.state is not KEPT or not belongs(ours, record.identity, record.chaddr):
+        if released_at is None or ours.state is not KEPT or not relation(ours, record.identity, record.chaddr).owns:
             return False
         if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
@@ -203,7 +193,7 @@ class RecordMerger(Component):
 
     def _adopt(self, record: AddressRecord, ours: Lease | None, sender: NodeIdentity, now: float) -> None:
         """Replace this node's lease record by a peer's newer one."""
-        is_same_client = ours is not None and belongs(ours, record.identity, record.chaddr)
+        is_same_client = ours is not None and relation(ours, record.identity, record.chaddr).owns
         if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
             self._publisher.report_end(ours)
         if record.state == wire.RECORD_FREE:
@@ -222,7 +212,7 @@ class RecordMerger(Component):
             if lease.state is DECLINED and is_ours:
                 leases.taint(record.address)
             leases.forget(lease)
-        if len(record.identity) > 1:
+        if keys.names_client(record.identity):
             state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED
             former = Lease(record.address, record.identity, record.chaddr, state, now)
             former.hostname = record.hostname

@@ -9,6 +9,7 @@ import logging
 from collections import OrderedDict
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
 from ..formatting import mac_text
@@ -17,24 +18,13 @@ from ..state.blocks import TRANSIT_S
 from ..state.client_log import lease_fields
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from ..state.lease import (
-    ACTIVE,
-    DECLINED,
-    HELD,
-    LEASED,
-    OFFERED,
-    SELF,
-    Lease,
-    conflict_identity,
-    is_held_by,
-    is_used_by,
-)
+from ..state.lease import ACTIVE, DECLINED, HELD, LEASED, OFFERED, SELF, Lease
 from ..state.limits import RateLimiter, remember
+from ..state.relation import is_used_by, may_end
 from .expiry_agreement import ExpiryAgreement
 from .record_publisher import REASSIGN, Publisher
 
 MAX_REPORTED: Final = 4096  # address conflicts remembered so that each is logged only once
-_NO_CHADDR: Final = bytes(16)
 # RFC 5227 2.1.1: probing takes 7 s at most, and the ACK may have waited for the disk.
 DECLINED_WITHIN_S: Final = 30.0
 
@@ -75,7 +65,7 @@ class Termination(Component):
     def may_decline(self, address: Address, identity: bytes, chaddr: bytes, now: float) -> bool:
         """Return whether to accept a DECLINE of ``address``, which is valid only soon after the client got it."""
         lease = self._leases.at(address)
-        if lease is None or lease.state not in ACTIVE or not is_held_by(lease, identity, chaddr):
+        if lease is None or lease.state not in ACTIVE or not may_end(lease, identity, chaddr):
             return False
         return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
 
@@ -108,7 +98,7 @@ class Termination(Component):
 
         The quarantine lasts at least until any lease of the address ends.
         """
-        lease, client, until = self._leases.at(address), _NO_CHADDR, now
+        lease, client, until = self._leases.at(address), keys.NO_CHADDR, now
         if self._authority.node_for(address, now) != SELF:  # transferred since the probe, or offered on belief
             if lease is not None and lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
@@ -118,7 +108,7 @@ class Termination(Component):
             until = max(now, lease.expires_at) if lease.state in HELD else now
             self._publisher.report_end(lease)
         self._quarantine(
-            address, conflict_identity(responder_mac), responder_mac.ljust(len(_NO_CHADDR), b"\0"), until, now
+            address, keys.for_conflict(responder_mac), responder_mac.ljust(len(keys.NO_CHADDR), b"\0"), until, now
         )
         self._context.count("dhcp.conflicts")
         if self._logged_conflicts.get(address) == responder_mac:

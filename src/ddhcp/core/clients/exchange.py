@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..bindings.client_request import ClientRequest
 from ..ipv6.binding import Binding6
@@ -15,7 +16,6 @@ from ..state.lease import Lease
 from .subnets.client_policy import ClientPolicy
 
 _MAC_SIZE: Final = 6
-_NO_CHADDR: Final = bytes(16)
 MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
@@ -49,7 +49,7 @@ class Exchange(ClientRequest):
     @property
     def device(self) -> bytes:
         """What tells the client's machine from others: its hardware address, or without one its identity."""
-        return self.key if self.chaddr == _NO_CHADDR else self.chaddr
+        return self.key if self.chaddr == keys.NO_CHADDR else self.chaddr
 
     # --- what only some requests say ----------------------------------------------------------------
 

@@ -29,6 +29,7 @@ from ..roaming.request_forwarding import Forwarding
 from ..state.component import Component, State
 from ..state.lease import HELD
 from ..state.limits import RateLimiter
+from ..state.relation import has_hardware
 from .admission.gate import CHADDR_AT, CIADDR_AT, Admission
 from .admission.relay_filter import is_unicast_on
 from .exchange import Exchanges
@@ -136,7 +137,7 @@ class Server(Component):
         if not ciaddr or request.requested_address not in (None, ciaddr):
             return False
         lease = self._leases.at(ciaddr)
-        is_held = lease is not None and lease.state in HELD and lease.chaddr == request.chaddr
+        is_held = lease is not None and lease.state in HELD and has_hardware(lease, request.chaddr)
         named = [peer for peer in self._peers.partners.values() if peer.partner_address == request.server_identifier]
         # With option 54 and no lease, the client may be selecting another server, unless that one is silent.
         may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
+from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ..errors import ConfigError
 from ..ipv6.prefix import ANY_LINK, Prefix, address_text
@@ -14,7 +15,6 @@ from .profile import Profile
 
 MAX_CLIENT_ID = 255
 _ETHERNET = b"\1"  # hardware type prefix of a client identifier that merely repeats the MAC
-_DUID_AT = 5  # in a client identifier of type 255, after the IAID (RFC 4361 6.1)
 _MAC_SIZE = 6
 
 
@@ -127,10 +127,7 @@ class Reservation:
         mac = chaddr[:_MAC_SIZE]
         if mac in self.hardware_addresses or _ETHERNET + mac in self.client_ids:
             return True
-        if identity[:1] != b"\0":
-            return False
-        client_id = identity[1:]
-        return client_id in self.client_ids or (client_id[:1] == b"\xff" and client_id[_DUID_AT:] in self.duids)
+        return keys.client_id(identity) in self.client_ids or keys.duid(identity) in self.duids
 
     def derived_name(self) -> str:
         """Return the ``name`` of a reservation that is given none."""

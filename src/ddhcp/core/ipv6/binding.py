@@ -9,16 +9,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp import suboptions
+from ...dhcp import keys, suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
-from ...primitives.digests import blake2b
+from ...dhcp.keys import ia_chaddr as ia_chaddr
+from ...dhcp.keys import ia_identity as ia_identity
 from ...primitives.octets import OCTETS
 from ..pool import FIRST_SLOT
 from .prefix import BITS, lease_text
 
-IA_IDENTITY: Final = b"\5"  # the first byte of an IA's identity
 MAX_PORT_ID: Final = 88  # bytes kept of Interface-Id and Remote-Id; a replicated record has 255 for all sub-options
-_DUID_AT: Final = 6
 _LEASED: Final = 250
 _MAC: Final = 251
 _NEXT_HOP: Final = 252
@@ -59,9 +58,9 @@ class Binding6:
 
     def of(self, identity: bytes, address: int = 0, length: int = BITS) -> Binding6:
         """Return the binding of an IA and an address or prefix, with its client where this one's is."""
-        ia = identity if identity[:1] == IA_IDENTITY else b""
+        duid = keys.duid(identity) if keys.ia_kind(identity) else b""
         return Binding6(
-            address, length, ia[_DUID_AT:], int.from_bytes(ia[2:_DUID_AT], "big"), self.mac, self.next_hop,
+            address, length, duid, keys.iaid(identity), self.mac, self.next_hop,
             self.is_relayed, self.interface_id, self.remote_id, self.network,
         )  # fmt: skip
 
@@ -77,16 +76,6 @@ class Binding6:
 
 
 NOWHERE: Final = Binding6()
-
-
-def ia_identity(kind: int, iaid: int, duid: bytes) -> bytes:
-    """Return the identity of a binding (RFC 8415 4.2). ``kind``: the option code of its IA."""
-    return IA_IDENTITY + (kind << 32 | iaid).to_bytes(5, "big") + duid
-
-
-def ia_chaddr(identity: bytes) -> bytes:
-    """Return what stands for a binding's hardware address; a client's MAC is not known on every path."""
-    return blake2b(identity, digest_size=16).digest()
 
 
 def read_binding(identity: bytes, encoded: bytes) -> Binding6:

@@ -12,7 +12,8 @@ from ..compat.capabilities import accepts_surrenders
 from ..identity.peer import Peer
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
-from ..state.lease import LEASED, is_held_by
+from ..state.lease import LEASED
+from ..state.relation import may_end
 from .pending_requests import PendingRequests
 from .request_forwarding import Forwarding
 
@@ -101,7 +102,7 @@ class ReleaseForwarding(Component):
         if message.is_declined:
             if self._termination.may_decline(message.address, message.identity, message.chaddr, now):
                 self._termination.decline(message.address, now, is_relayed=True)
-        elif lease is not None and lease.state is LEASED and is_held_by(lease, message.identity, message.chaddr):
+        elif lease is not None and lease.state is LEASED and may_end(lease, message.identity, message.chaddr):
             self._termination.release(message.address, now, is_relayed=True)
         answer = SurrenderAck(message.address, message.xid, message.chaddr)
         self._context.send_extension(peer.address, answer, durable=True)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from ...dhcp import hardware_identity
-from ...dhcp.constants import HTYPE_ETHERNET
+from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ...swarm import (
     LEASEACK,
@@ -25,10 +24,9 @@ from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, LEASED, SELF, is_used_by
+from ..state.lease import ASSIGNED, LEASED, SELF
+from ..state.relation import has_hardware, is_used_by
 from .request_forwarding import NAMES, Forwarding
-
-_ETHERNET_ADDRESS_SIZE = 6
 
 
 class RemoteRenewals(Component):
@@ -72,9 +70,9 @@ class RemoteRenewals(Component):
 
     def _on_renew(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
-        key = hardware_identity(HTYPE_ETHERNET, message.chaddr[:_ETHERNET_ADDRESS_SIZE])
+        key = keys.for_chaddr(message.chaddr)
         lease = self._leases.at(address)
-        if lease is not None and lease.chaddr == message.chaddr and not is_used_by(lease, message.chaddr):
+        if lease is not None and has_hardware(lease, message.chaddr) and not is_used_by(lease, message.chaddr):
             key = lease.identity if any(message.chaddr) or lease.state in ASSIGNED else key
         client = self._eligibility.at_peer(peer, key, message.chaddr, address)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
@@ -132,7 +130,7 @@ class RemoteRenewals(Component):
     def _on_release(self, message: LeaseMessage, address: Address, now: float) -> None:
         """End a lease whose RELEASE a classic (ddhcpd) node has forwarded."""
         lease = self._leases.at(address)
-        if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
+        if lease is None or lease.state is not LEASED or not has_hardware(lease, message.chaddr):
             self._context.count("swarm.drop.release-of-no-lease")
             return
         self._termination.release(address, now, is_relayed=True)

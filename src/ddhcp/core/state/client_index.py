@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import Address
-from .lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, Lease, belongs, canonical_identity, duplicate_identity
+from .lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, Lease
+from .relation import relation
 
 MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
-_NO_CHADDR: Final = bytes(16)  # as with InfiniBand (RFC 4390); such clients are indexed by identity alone
 
 
 class ClientIndex:
@@ -33,19 +34,19 @@ class ClientIndex:
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding, of any state."""
-        lease = self._by_identity.get(canonical_identity(identity))
+        lease = self._by_identity.get(keys.canonical(identity))
         if lease is not None:
             if lease.state is KEPT:  # replicas and the store may bring a client's former address after its present one
-                several = self._several.get(canonical_identity(identity), {})
+                several = self._several.get(keys.canonical(identity), {})
                 lease = next((each for each in several.values() if each.state is LEASED), lease)
-            duplicate = self._by_identity.get(duplicate_identity(identity, chaddr)) if lease.chaddr != chaddr else None
+            duplicate = self._by_identity.get(keys.for_clone(identity, chaddr)) if lease.chaddr != chaddr else None
             return lease if duplicate is None else duplicate
         lease = self._by_chaddr.get(chaddr)
-        return lease if lease is not None and belongs(lease, identity, chaddr) else None
+        return lease if lease is not None and relation(lease, identity, chaddr).owns else None
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[Address, Lease]:
         """Return all bindings with this identity or hardware address, by address."""
-        identity = canonical_identity(identity)
+        identity = keys.canonical(identity)
         found = dict(self._several.get(identity, ()))
         found.update(self._shared_macs.get(chaddr, ()))
         for lease in (self._by_identity.get(identity), self._by_chaddr.get(chaddr)):
@@ -59,7 +60,7 @@ class ClientIndex:
 
     def other_binding(self, address: Address, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
-        identity = canonical_identity(identity)
+        identity = keys.canonical(identity)
         several = self._several.get(identity)
         if several is None:
             lease = self._by_identity.get(identity)
@@ -93,7 +94,7 @@ class ClientIndex:
 
     def bound(self, lease: Lease) -> None:
         """Index a binding that was created, renewed or changed."""
-        identity, chaddr = canonical_identity(lease.identity), lease.chaddr
+        identity, chaddr = keys.canonical(lease.identity), lease.chaddr
         is_assigned = lease.state in ASSIGNED
         before = self._by_identity.get(identity)
         if before is None or before is lease or is_assigned or before.state not in ASSIGNED:
@@ -103,7 +104,7 @@ class ClientIndex:
         if is_assigned and self._several and (several := self._several.get(identity)) is not None:
             several.pop(lease.address, None)
             several[lease.address] = lease
-        if chaddr == _NO_CHADDR:
+        if chaddr == keys.NO_CHADDR:
             return
         latest = self._by_chaddr.get(chaddr)
         if latest is None or latest is lease or latest.state not in ASSIGNED:
@@ -118,8 +119,8 @@ class ClientIndex:
 
     def restored(self, lease: Lease) -> bool:
         """Index a binding loaded in any order, preferring current ones. Returns False if its client has another."""
-        before = self._by_identity.setdefault(canonical_identity(lease.identity), lease)
-        latest = lease if lease.chaddr == _NO_CHADDR else self._by_chaddr.setdefault(lease.chaddr, lease)
+        before = self._by_identity.setdefault(keys.canonical(lease.identity), lease)
+        latest = lease if lease.chaddr == keys.NO_CHADDR else self._by_chaddr.setdefault(lease.chaddr, lease)
         if before is lease and latest is lease:
             return True
         if lease.state in ASSIGNED or before.expires_at <= lease.expires_at:
@@ -128,7 +129,7 @@ class ClientIndex:
 
     def ended(self, lease: Lease) -> None:
         """Stop counting a binding as current. It can still be found as the client's previous address."""
-        identity = canonical_identity(lease.identity)
+        identity = keys.canonical(lease.identity)
         several = self._several.get(identity)
         if several is not None and several.pop(lease.address, None) is not None:
             if self._by_identity.get(identity) is lease:
@@ -146,7 +147,7 @@ class ClientIndex:
     def forget(self, lease: Lease) -> None:
         """Remove a binding from the index by client."""
         self.ended(lease)
-        identity = canonical_identity(lease.identity)
+        identity = keys.canonical(lease.identity)
         if self._by_identity.get(identity) is lease:
             del self._by_identity[identity]
         if self._by_chaddr.get(lease.chaddr) is lease:

@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
-from ..ipv6.binding import IA_IDENTITY, NOWHERE, Binding6
+from ..ipv6.binding import NOWHERE, Binding6
 from ..records import StoredLease
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
@@ -133,58 +133,3 @@ class Lease:
     def cover(self, granted_s: int, slack_s: int) -> None:
         """Let the lease's next stored row cover renewals of up to ``granted_s`` for the next ``slack_s`` seconds."""
         self.granted_s, self.held_until = granted_s, self.expires_at + slack_s
-
-
-# Identities that no client sends; see ddhcp.dhcp.binding_identity for the others.
-_DUPLICATE: Final = b"\2"
-_CONFLICT: Final = b"\3"
-_MAC_SIZE: Final = 6
-_MAX_IDENTITY: Final = 256
-
-
-def has_client_id(identity: bytes) -> bool:
-    """Return whether a client sent an identifier, even one that only repeats its hardware address."""
-    return identity[:1] in (b"\0", b"\4", IA_IDENTITY)
-
-
-def canonical_identity(identity: bytes) -> bytes:
-    """Return the identity that a client has whether or not it repeats its hardware address as an identifier."""
-    return b"\1" + identity[1:] if identity and identity[0] == 4 else identity
-
-
-def duplicate_identity(identity: bytes, chaddr: bytes) -> bytes:
-    """Return a distinct identity for a machine that duplicates another's client identifier, such as a clone."""
-    return (_DUPLICATE + chaddr[:_MAC_SIZE] + identity)[:_MAX_IDENTITY]
-
-
-def has_duplicate_id(lease: Lease) -> bool:
-    """Return whether a lease belongs to a machine with a duplicate client identifier."""
-    return lease.identity[:1] == _DUPLICATE
-
-
-def conflict_identity(chaddr: bytes) -> bytes:
-    """Return the identity under which a device that uses an address without a lease is recorded."""
-    return _CONFLICT + chaddr[:_MAC_SIZE]
-
-
-def is_used_by(lease: Lease | StoredLease, chaddr: bytes) -> bool:
-    """Return whether a binding records that this hardware address uses the address without a lease."""
-    return lease.identity == conflict_identity(chaddr)
-
-
-def is_held_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:
-    """Return whether the sender of a RELEASE or DECLINE holds ``lease``.
-
-    A MAC is easy to forge, so it suffices only for a lease without a client identifier.
-    """
-    return lease.identity == identity or (lease.identity[:1] != b"\0" and lease.chaddr == chaddr)
-
-
-def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
-    """Return whether a lease belongs to a client (RFC 2131 4.2).
-
-    The MAC decides if either side lacks a client identifier, since some clients send it only in some messages.
-    """
-    if lease.identity == identity:
-        return True
-    return lease.chaddr == chaddr and not (has_client_id(lease.identity) and has_client_id(identity))

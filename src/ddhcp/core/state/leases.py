@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
 from ..pool import FIRST_SLOT
@@ -31,6 +32,7 @@ from .lease import (
     is_taken,
 )
 from .limits import remember
+from .relation import relation
 from .subnet_leases import SubnetLeases
 
 MAX_FORMER: Final = 16384  # former clients whose address was reassigned; about 2 MB
@@ -216,7 +218,9 @@ class LeaseTable(FreeAddresses):
         offset = address - block.first
         lease, generation, allocator = block.bindings[offset], block.generations[offset], block.allocators[offset]
         if lease is None or lease.state is OFFERED:
-            return StoredLease(address, b"\0", bytes(16), FREE_ROW, 0.0, generation=generation, allocator=allocator)
+            return StoredLease(
+                address, keys.NO_CLIENT, keys.NO_CHADDR, FREE_ROW, 0.0, generation=generation, allocator=allocator
+            )
         return lease.stored(generation, allocator)
 
     def _put(self, address: Address, lease: Lease | None) -> None:
@@ -243,6 +247,13 @@ class LeaseTable(FreeAddresses):
         found = [lease for subnet in self._subnets for lease in subnet.clients.all_of(identity, chaddr).values()]
         return sorted((x for x in found if x.state is LEASED), key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
+    def with_client_id(self, client_id: bytes) -> list[Lease]:
+        """Return the leases of a client identifier. A client without one has the usual identifier (RFC 2132 9.14)."""
+        found = self.all_leases(keys.for_client_id(client_id), keys.NO_CHADDR)
+        if client_id:
+            found += self.all_leases(keys.hardware_identity(client_id[0], client_id[1:]), keys.NO_CHADDR)
+        return sorted(found, key=attrgetter("renewed_at", "expires_at"), reverse=True)
+
     def in_scope(self, scope: ScopeNumber, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
         return self._subnets[scope].clients.of(identity, chaddr)
@@ -251,21 +262,12 @@ class LeaseTable(FreeAddresses):
         """Return a client's other binding in the scope of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.other_binding(address, identity)
 
-    def is_reservation_holder(self, lease: Lease, chaddr: bytes) -> bool:
-        """Return whether a reserved address is bound to its host, possibly under another identity.
-
-        Firmware and operating system may send different client identifiers, and a host may have several interfaces.
-        ``chaddr`` is that of a client that matched the reservation.
-        """
+    def is_reservation_holder(self, lease: Lease, identity: bytes, chaddr: bytes) -> bool:
+        """Return whether a reserved address is bound to the host of a client that matches the reservation."""
         reservation = self.plan.reservation(lease.address)
         if reservation is None or lease.state not in ASSIGNED:
             return False
-        if lease.address >= FIRST_SLOT:
-            held = lease.binding6
-            return (
-                lease.chaddr == chaddr or held.duid in reservation.duids or held.mac in reservation.hardware_addresses
-            )
-        return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
+        return relation(lease, identity, chaddr, reservation).is_same_host
 
     def is_unbound(self, address: Address) -> bool:
         """Return whether ``address`` is free at this node or reserved and unused, even in a block that is not open."""
@@ -291,7 +293,7 @@ class LeaseTable(FreeAddresses):
         return (
             block is not None
             and address not in self._blocked
-            and (lease is None or lease.state not in TAKEN or self.is_reservation_holder(lease, chaddr))
+            and (lease is None or lease.state not in TAKEN or self.is_reservation_holder(lease, identity, chaddr))
             and (is_matched_by_peer or reservation.recognises(identity, chaddr))
         )
 
@@ -381,7 +383,7 @@ class LeaseTable(FreeAddresses):
             self._displaced[address] = former
             if former.was_renewed():
                 remember(self._former, former.chaddr, None, MAX_FORMER)
-            if former.identity == identity:
+            if relation(former, identity, chaddr).owns:
                 hostname = hostname or former.hostname
         return self.bind(address, identity, chaddr, OFFERED, expires_at, hostname)
 

@@ -14,8 +14,8 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
-from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
+from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
 from .rows import address_text, block_row, mac_text, node_text
@@ -264,7 +264,7 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
                 "preferred for it."
             )
         case "declined":
-            if is_used_by(lease, lease.chaddr):
+            if keys.is_conflict(lease.identity):
                 return f"{who} uses {address} without a lease; it is withheld for another {left}."
             return f"{who} declined {address} as in use; it is not offered for another {left}."
         case other:

@@ -7,6 +7,7 @@ from typing import Final
 from ....primitives.identifiers import Address, ScopeNumber
 from ...state.component import Component, State
 from ...state.limits import RateLimiter
+from ...state.relation import has_hardware
 from ..exchange import Exchange
 
 # For clients without a lease. Each reply may occupy one of the kernel's 1,024 neighbour entries for seconds.
@@ -37,7 +38,7 @@ class RateLimits(Component):
         if address not in self._context.pool:
             return False
         lease = self._leases.at(address)
-        return lease is not None and lease.chaddr == chaddr
+        return lease is not None and has_hardware(lease, chaddr)
 
     def admits_request(self, exchange: Exchange, now: float) -> bool:
         """Return whether to answer a DISCOVER, or a REQUEST for an address that the client does not hold."""

@@ -85,7 +85,7 @@ class AddressSearch(Component):
             if responder_mac is None and self._conflicts.can_probe(exchange):
                 return self._probe(exchange, lease.address, now, then)
             if responder_mac == NOBODY or (responder_mac is None and self._has_missed_renewal(lease, now)):
-                if lease.chaddr == exchange.chaddr:  # the same machine
+                if exchange.relation_to(lease).has_same_hardware:
                     return self._abandon(lease, now)
                 if not lease.place:  # otherwise it is on another node's link, out of reach of the probe
                     self._termination.release(lease.address, now)

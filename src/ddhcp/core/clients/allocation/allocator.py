@@ -15,6 +15,7 @@ from ...ownership.claim_arbitration import is_late
 from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, KEPT, LEASED, OFFERED, SELF, Lease
+from ...state.relation import has_hardware
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from .address_search import PROBE_PENDING, AddressSearch, Resumption
@@ -76,12 +77,13 @@ class Allocator(Component):
         if lease is None or not self._context.has(_ONE_ADDRESS):
             return None
         named = self._leases.at(exchange.requested or lease.address)
-        if named is not None and named is not lease and named.state is LEASED and named.chaddr == exchange.chaddr:
+        if named is not None and named is not lease and named.state is LEASED and has_hardware(named, exchange.chaddr):
             # After a partition a client may have two leases. It names the one that it uses.
             lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
         if lease.state is KEPT and self._leases.is_reserved(lease.address):
             return None
-        if self._conflicts.is_duplicate(exchange, lease, now, split=True):
+        if self._conflicts.is_other_machine(exchange, lease, now):
+            self._conflicts.separate(exchange, lease)
             return None
         if lease.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
             return None

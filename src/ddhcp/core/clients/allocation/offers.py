@@ -6,7 +6,8 @@ from functools import partial
 
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED, DECLINED, is_used_by
+from ...state.lease import ASSIGNED, DECLINED
+from ...state.relation import is_used_by
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
 from .address_search import PROBE_PENDING, Resumption

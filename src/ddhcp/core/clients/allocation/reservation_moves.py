@@ -10,6 +10,7 @@ from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
 from ...state.lease import HELD
 from ...state.limits import RateLimiter
+from ...state.relation import SAME_CLIENT
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
@@ -48,7 +49,7 @@ class ReservationMoves(Component):
         """
         lease = self._leases.at(reserved)
         # If the binding is this client's own, the DHCPv6 Reply that moved it was lost.
-        is_own = lease is not None and lease.identity == exchange.key and lease.chaddr == exchange.chaddr
+        is_own = exchange.relation_to(lease) is SAME_CLIENT
         if exchange.in_use and lease is not None and lease.state in HELD and not is_own:
             return False  # another interface of the same host uses it
         if self._allocator.is_reserved_grantable(exchange, reserved, now):

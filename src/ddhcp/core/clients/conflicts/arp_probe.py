@@ -95,8 +95,7 @@ class ArpProbes(Component):
         if not exchange.relay or not self.can_ping_scope(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
-        lease = self._leases.at(address)
-        return address != policy.reserved and (lease is None or lease.chaddr != exchange.chaddr)
+        return address != policy.reserved and not exchange.relation_to(self._leases.at(address)).has_same_hardware
 
     def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC address that answered a recent probe, ``NOBODY`` if none did, or None without a probe."""

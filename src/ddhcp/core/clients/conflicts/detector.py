@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import logging
+
+from ....dhcp import keys
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.termination import Termination
 from ...events import AddressProbed
+from ...formatting import mac_text
 from ...policy import Probe
+from ...pool import dotted
 from ...state.component import Component, State
-from ...state.lease import LEASED, OFFERED, UNIDENTIFIED, Lease, LeaseState, belongs
+from ...state.lease import HELD, LEASED, OFFERED, UNIDENTIFIED, Lease, LeaseState
+from ...state.relation import OTHER_HARDWARE, SAME_CLIENT
 from ..exchange import Exchange
 from .arp_probe import NOBODY, ROUTED, ArpProbes, Callback
-from .duplicate_client_id import DuplicateClientIds
 from .probe_sender import ANSWER_WINDOW_S
 from .probed_addresses import ProbedAddresses
 
@@ -24,13 +29,11 @@ class ConflictDetector(Component):
         termination: Termination,
         probes: ArpProbes,
         probed: ProbedAddresses,
-        duplicate_ids: DuplicateClientIds,
     ) -> None:
         super().__init__(state)
         self._termination = termination
         self._probes = probes
         self._probed = probed
-        self._duplicate_ids = duplicate_ids
         self.configure()
 
     def configure(self) -> None:
@@ -60,8 +63,7 @@ class ConflictDetector(Component):
         if not self._probes.can_probe_offer(exchange, address):
             return False
         if before is not None and (
-            belongs(before, exchange.key, exchange.chaddr)
-            or self._leases.is_reservation_holder(before, exchange.chaddr)
+            exchange.owns(before) or self._leases.is_reservation_holder(before, exchange.key, exchange.chaddr)
         ):
             return self._leases.is_tainted(address)
         return self._checks_new or before is not None or self._leases.is_tainted(address)
@@ -142,18 +144,45 @@ class ConflictDetector(Component):
         is_new = lease.state is OFFERED or (lease.state is LEASED and now - lease.granted_at <= ANSWER_WINDOW_S)
         return is_new and not lease.chaddr.startswith(answer.mac)
 
-    # --- duplicate client identifiers -----------------------------------------------------------
+    # --- machines that look like one client: cloned disks, and containers with their host's MAC ----
+
+    def _is_certain(self, exchange: Exchange, lease: Lease) -> bool:
+        """Return whether a lease that was found for a client cannot be in use by another machine."""
+        if lease.state not in HELD or exchange.relation_to(lease) is SAME_CLIENT:
+            return True
+        return self._leases.is_reservation_holder(lease, exchange.key, exchange.chaddr)
 
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
-        """Probe a lease that may belong to another machine with the client's identity. Returns whether to wait."""
-        return self._duplicate_ids.probe_holder(exchange, lease, now, then)
+        """Probe a lease that may be another machine's, then call ``then``. Returns whether to wait for that.
 
-    def is_duplicate(self, exchange: Exchange, lease: Lease, now: float, *, split: bool = False) -> bool:
-        """Return whether ``lease`` belongs to another machine. ``split``: if so, give the client its own identity."""
-        is_another = self._duplicate_ids.is_another(exchange, lease, now)
-        if is_another and split:
-            self._duplicate_ids.assign_own_identity(exchange, lease)
-        return is_another
+        A client that sends a DISCOVER is not using its address.
+        """
+        if self._is_certain(exchange, lease) or self._probes.responder(lease.address, now) is not None:
+            return False
+        if exchange.relay or not self._probes.can_probe_scope(exchange.policy.scope):
+            return False
+        self._probes.probe(lease.address, exchange.policy.scope, now, then, exchange.key)
+        return True
+
+    def is_other_machine(self, exchange: Exchange, lease: Lease, now: float) -> bool:
+        """Return whether a probe has shown that a lease which was found for a client is another machine's."""
+        responder_mac = self._probes.responder(lease.address, now)
+        if not responder_mac or self._is_certain(exchange, lease):
+            return False
+        return exchange.relation_to(lease).has_same_hardware or responder_mac != exchange.mac
+
+    def separate(self, exchange: Exchange, lease: Lease) -> None:
+        """Give a client a key of its own if it shares its identifier with the other machine that holds ``lease``."""
+        if exchange.relation_to(lease) is OTHER_HARDWARE:
+            exchange.key = keys.for_clone(exchange.key, exchange.chaddr)
+            self._context.log(
+                logging.WARNING,
+                "client-id-shared",
+                mac=mac_text(exchange.chaddr),
+                other=mac_text(lease.chaddr),
+                address=dotted(lease.address),
+                client_id=keys.client_id(lease.identity).hex(),
+            )
 
     # --- probing ahead --------------------------------------------------------------------------
 

@@ -27,6 +27,7 @@ from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
 from ...state.lease import ASSIGNED, HELD, LEASED, OFFERED
 from ...state.limits import remember
+from ...state.relation import has_hardware
 from ..admission.gate import Admission
 from ..exchange import Exchange
 from ..handlers.discover import DiscoverHandler
@@ -221,7 +222,7 @@ class Associations(Component):
 
     def _holds(self, association: Association, slot: Address) -> bool:
         lease = self._leases.at(slot)
-        return lease is not None and lease.state in ASSIGNED and lease.chaddr == association.chaddr
+        return lease is not None and lease.state in ASSIGNED and has_hardware(lease, association.chaddr)
 
     def _exchange(
         self, transaction: Transaction, association: Association, step: str, pool: int, reserved: Address | None
@@ -258,7 +259,7 @@ class Associations(Component):
         if not self.transactions.is_current(transaction):
             return
         lease = self._leases.at(slot)
-        is_held = lease is not None and lease.state in HELD and lease.chaddr == association.chaddr
+        is_held = lease is not None and lease.state in HELD and has_hardware(lease, association.chaddr)
         if not is_held and self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
@@ -303,7 +304,7 @@ class Associations(Component):
         association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
         lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
         lease = self._leases.at(slot_of(named.address, named.length))
-        is_held = lease is not None and lease.state is LEASED and lease.chaddr == association.chaddr
+        is_held = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
         if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
             return IaLease(named.address, named.length)
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
@@ -326,7 +327,7 @@ class Associations(Component):
             return
         for each in transaction.associations:
             offer = self._leases.at(each.slot) if each.slot else None
-            if offer is not None and offer.state is OFFERED and offer.chaddr == each.chaddr:
+            if offer is not None and offer.state is OFFERED and has_hardware(offer, each.chaddr):
                 self._granting.withdraw_offer(offer)
 
     def _release_withdrawn(self, transaction: Transaction, now: float) -> None:

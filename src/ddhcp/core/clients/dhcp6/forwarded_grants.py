@@ -9,6 +9,7 @@ from ...bindings.granting import Granting
 from ...ipv6.binding import Binding6, ia_chaddr
 from ...state.component import Component, State
 from ...state.lease import LEASED
+from ...state.relation import relation
 from ...state.timers import Timers
 
 REPLICATED_AFTER_S: Final = 1.0  # allows for retransmissions of the record; failing that, the next renewal records it
@@ -46,5 +47,5 @@ class ForwardedGrants(Component):
 
     def _complete(self, slot: Address, identity: bytes, ipv6: Binding6, now: float) -> None:
         lease = self._leases.at(slot)
-        if lease is not None and lease.state is LEASED and lease.chaddr == ia_chaddr(identity):
+        if lease is not None and lease.state is LEASED and relation(lease, identity, ia_chaddr(identity)).owns:
             self._granting.describe(lease, identity, ipv6, now)

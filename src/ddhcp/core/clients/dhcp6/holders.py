@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
+from ....dhcp import keys
 from ....primitives.identifiers import Address
 from ...records import StoredLease
 from ...state.component import Component, State
@@ -13,7 +14,6 @@ from .transaction import Association, Transaction
 
 MAX_IAS_PER_CLIENT: Final = 16  # with an address, and as many with a prefix, for one DUID
 MAX_COUNTED: Final = 32768  # IAs, by DUID and again by machine; those of the least recently seen holder are forgotten
-_TYPE_SIZE: Final = 2  # the bytes of an identity that tell IA_NA from IA_PD
 
 
 class _Tally:
@@ -84,7 +84,7 @@ class Holders(Component):
             elif identity == wanted:
                 return False
             else:
-                others += identity[:_TYPE_SIZE] == wanted[:_TYPE_SIZE]
+                others += keys.ia_kind(identity) == keys.ia_kind(wanted)
         return others >= limit
 
     def has_lease(self, device: bytes) -> bool:

@@ -40,7 +40,7 @@ class PoolChoice(Component):
         if holder is not None and holder.state in ASSIGNED:
             if holder.binding6.duid == transaction.duid:
                 return slot if holder.identity == association.identity else None
-            is_in_use = not self._leases.is_reservation_holder(holder, association.chaddr)
+            is_in_use = not self._leases.is_reservation_holder(holder, association.identity, association.chaddr)
         else:  # it overlaps a former delegation, unless that is the one which this Reply withdraws
             is_in_use = self._leases.is_reserved(slot) and not association.withdrawn
         if is_in_use and self._needs_other_pool(transaction, association, slot):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ....dhcp import MIN_REPLY, Message, hardware_identity
+from ....dhcp import MIN_REPLY, Message, keys
 from ....dhcp import constants as c
 from ....primitives.identifiers import Address
 from ...authority.authority import Authority
@@ -19,8 +19,6 @@ from ...state.lease import LEASED, Lease
 from ..replies4 import Replies4, timers_s
 from ..subnets.client_policy import PolicyResolver
 
-_CHADDR_SIZE: Final = 16
-_NO_CHADDR: Final = bytes(_CHADDR_SIZE)
 MAX_ASSOCIATED: Final = 64  # addresses in option 92; more would not fit the datagram
 
 
@@ -67,24 +65,17 @@ class LeaseQueryHandler(Component):
             lease = self._leases.at(query.ciaddr)
             return [lease] if lease is not None else []
         if query.client_id is not None:
-            repeats = query.client_id[:1] == bytes((c.HTYPE_ETHERNET,)) and len(query.client_id) == 7
-            key = hardware_identity(c.HTYPE_ETHERNET, query.client_id[1:]) if repeats else b"\0" + query.client_id
-            return self._leases.all_leases(key, _NO_CHADDR)
+            return self._leases.with_client_id(query.client_id)
         if not any(query.hardware_address):
             return []
-        key = hardware_identity(query.htype, query.hardware_address)
-        return self._leases.all_leases(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
+        key = keys.hardware_identity(query.htype, query.hardware_address)
+        return self._leases.all_leases(key, query.hardware_address.ljust(c.CHADDR_SIZE, b"\0"))
 
     def _active(self, query: Message, leases: list[Lease], link: ClientLink, now: float) -> Message:
         """Build a DHCPLEASEACTIVE for the latest lease, with all addresses in option 92 (RFC 4388 6.4.3)."""
         lease = leases[0]
-        reply = Message(ciaddr=lease.address, chaddr=lease.chaddr)
-        if lease.identity[:1] != b"\0":
-            reply.htype, reply.hlen = lease.identity[1], len(lease.identity) - 2
-        else:
-            reply.options[c.OPT_CLIENT_ID] = lease.identity[1:]
-            if not any(lease.chaddr):
-                reply.hlen = 0
+        reply = keys.message_of(lease.identity, lease.chaddr)
+        reply.ciaddr = lease.address
         wanted = query.parameter_list
         for code, seconds in self._times_left(lease, link, now).items():
             if code in wanted and seconds > 0:  # omit expired timers

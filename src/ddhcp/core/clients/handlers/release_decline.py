@@ -10,7 +10,8 @@ from ...authority.authority import Authority
 from ...bindings.termination import Termination
 from ...roaming.release_forwarding import ReleaseForwarding
 from ...state.component import Component, State
-from ...state.lease import HELD, is_held_by
+from ...state.lease import HELD
+from ...state.relation import may_end
 from ..allocation.allocator import Allocator
 from ..exchange import Exchange
 
@@ -46,7 +47,7 @@ class ReleaseDeclineHandler(Component):
             self._release_forwarding.release(exchange, owner, now)
             return
         lease = self._leases.at(address)
-        if lease is None or lease.state not in HELD or not is_held_by(lease, exchange.key, exchange.chaddr):
+        if lease is None or lease.state not in HELD or not may_end(lease, exchange.key, exchange.chaddr):
             exchange.on_ignored("release-of-no-lease", address, now)
             return
         self._decisions.note(exchange.chaddr, now, "RELEASE", "ended", "", address)

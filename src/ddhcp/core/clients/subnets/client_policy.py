@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from ....dhcp import Message, OptionSet, option_name, suboptions
+from ....dhcp import Message, OptionSet, keys, option_name, suboptions
 from ....dhcp import constants as c
 from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...events import ClientLink
@@ -22,6 +22,7 @@ from ...policy import (
 )
 from ...state.component import Component, State
 from ...state.lease import Lease
+from ...state.relation import has_hardware
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
 from .network_options import HOST_MASK, addresses_in, network_options, own_address
@@ -175,7 +176,9 @@ class PolicyResolver(Component):
         if request.giaddr:
             return _NO_RELAY_INFO
         lease = self._leases.at(request.ciaddr) if request.ciaddr else None
-        return suboptions(lease.relay_info) if lease is not None and lease.chaddr == request.chaddr else _NO_RELAY_INFO
+        if lease is None or not has_hardware(lease, request.chaddr):
+            return _NO_RELAY_INFO
+        return suboptions(lease.relay_info)
 
     def resolve(self, request: Message, link: ClientLink, is_unicast: bool = True) -> ClientPolicy | None:
         """Return the policy for the sender of ``request``; None if no subnet serves it."""
@@ -191,10 +194,8 @@ class PolicyResolver(Component):
     def of_lease(self, lease: Lease, link: ClientLink) -> ClientPolicy | None:
         """Return the policy of a lease's client, but for the classes that depend on options which are not stored."""
         network = self._plan.network_at(lease.address)
-        options = {c.OPT_HOSTNAME: lease.hostname}
-        if lease.identity[:1] == b"\0":
-            options[c.OPT_CLIENT_ID] = lease.identity[1:]
-        request = Message(ciaddr=lease.address, chaddr=lease.chaddr, options=options)
+        request = keys.message_of(lease.identity, lease.chaddr)
+        request.ciaddr, request.options[c.OPT_HOSTNAME] = lease.address, lease.hostname
         return None if network is None else self._resolve_in((network,), request, link)
 
     def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy | None:

@@ -1,0 +1,93 @@
+"""How the client of a request or of a replicated record relates to the client of a lease (RFC 2131 4.2)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...dhcp import keys
+from ..policy import Reservation
+from ..pool import FIRST_SLOT
+from .lease import Lease
+
+
+class Relation:
+    """One row of the table of relations.
+
+    ``owns``: the lease is the client's, unless a probe shows a second machine. ``is_same_host``: both are one device,
+    as far as a reserved address is concerned. ``has_same_hardware``: both send the same ``chaddr``.
+    """
+
+    __slots__ = ("has_same_hardware", "is_same_host", "name", "owns")
+
+    def __init__(self, name: str, *, owns: bool, is_same_host: bool, has_same_hardware: bool) -> None:
+        self.name = name
+        self.owns = owns
+        self.is_same_host = is_same_host
+        self.has_same_hardware = has_same_hardware
+
+    def __repr__(self) -> str:
+        return self.name
+
+
+SAME_CLIENT: Final = Relation("same client", owns=True, is_same_host=True, has_same_hardware=True)
+# Firmware, forwarded requests and some messages of other clients lack the identifier.
+IDENTIFIER_OMITTED: Final = Relation("identifier omitted", owns=True, is_same_host=True, has_same_hardware=True)
+# Another interface, a Wi-Fi extender that rewrites chaddr, or a cloned disk.
+OTHER_HARDWARE: Final = Relation("other hardware", owns=True, is_same_host=True, has_same_hardware=False)
+# Another operating system, or a container.
+OTHER_IDENTIFIER: Final = Relation("other identifier", owns=False, is_same_host=True, has_same_hardware=True)
+# Another interface, which only the reservation connects with the first.
+SAME_RESERVATION: Final = Relation("same reservation", owns=False, is_same_host=True, has_same_hardware=False)
+UNRELATED: Final = Relation("unrelated", owns=False, is_same_host=False, has_same_hardware=False)
+
+
+def relation(lease: Lease | None, key: bytes, chaddr: bytes, reservation: Reservation | None = None) -> Relation:
+    """Return how a client relates to a lease. ``reservation``: that of the address, if the client matches it."""
+    if lease is None:
+        return UNRELATED
+    held = lease.identity
+    if lease.chaddr == chaddr:
+        if held == key or keys.canonical(held) == keys.canonical(key) or _is_same_clone(held, key, chaddr):
+            return SAME_CLIENT
+        if chaddr != keys.NO_CHADDR:
+            return OTHER_IDENTIFIER if keys.has_identifier(held) and keys.has_identifier(key) else IDENTIFIER_OMITTED
+    elif held == key:
+        return OTHER_HARDWARE
+    return SAME_RESERVATION if reservation is not None and is_listed(lease, reservation) else UNRELATED
+
+
+def _is_same_clone(held: bytes, key: bytes, chaddr: bytes) -> bool:
+    return held == keys.for_clone(key, chaddr) or key == keys.for_clone(held, chaddr)
+
+
+def is_listed(lease: Lease, reservation: Reservation) -> bool:
+    """Return whether a reservation names the client of a lease."""
+    if lease.address < FIRST_SLOT:
+        return reservation.lists(lease.identity, lease.chaddr)
+    return lease.binding6.duid in reservation.duids or lease.binding6.mac in reservation.hardware_addresses
+
+
+def has_hardware(lease: Lease, chaddr: bytes) -> bool:
+    """Return whether a lease can belong to a client of which nothing but ``chaddr`` is known."""
+    return lease.chaddr == chaddr
+
+
+def may_end(lease: Lease, key: bytes, chaddr: bytes) -> bool:
+    """Return whether a client may release or decline a lease.
+
+    A MAC address is easy to forge, so it does not stand in for a distinct client identifier.
+    """
+    found = relation(lease, key, chaddr)
+    return found.owns and not (found is IDENTIFIER_OMITTED and keys.distinct_client_id(lease.identity))
+
+
+def key_to_keep(lease: Lease, key: bytes, chaddr: bytes) -> bytes:
+    """Return the key under which a client continues a lease: the lease's own, unless the client's says more."""
+    found = relation(lease, key, chaddr)
+    is_poorer = keys.is_clone(lease.identity) or (keys.has_identifier(lease.identity) and not keys.has_identifier(key))
+    return lease.identity if found.owns and found.has_same_hardware and is_poorer else key
+
+
+def is_used_by(lease: Lease, mac: bytes) -> bool:
+    """Return whether a binding records that this MAC address uses the address without a lease."""
+    return lease.identity == keys.for_conflict(mac)
