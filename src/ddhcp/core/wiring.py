@@ -29,7 +29,6 @@ from .clients.allocation.address_search import AddressSearch
 from .clients.allocation.allocator import Allocator
 from .clients.allocation.commit import LeaseCommitter
 from .clients.allocation.offers import Offers
-from .clients.allocation.reservation_moves import ReservationMoves
 from .clients.allocation.reserved_offers import ReservedOffers
 from .clients.allocation.wait_queue import WaitQueue
 from .clients.allocation.wished_blocks import WishedBlocks
@@ -38,11 +37,9 @@ from .clients.conflicts.detector import ConflictDetector
 from .clients.conflicts.probed_addresses import ProbedAddresses
 from .clients.conflicts.proxy_arp import ProxyArpDetector
 from .clients.exchange import Exchanges
-from .clients.handlers.ack_nak import AckNakDecider
 from .clients.handlers.discover import DiscoverHandler
 from .clients.handlers.leasequery import LeaseQueryHandler
 from .clients.handlers.release_decline import ReleaseDeclineHandler
-from .clients.handlers.remote_request import RemoteRequests
 from .clients.handlers.request import RequestHandler
 from .clients.replies import ReplySender
 from .clients.replies4 import Replies4
@@ -238,17 +235,28 @@ class Components(State):
         self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, unclaimed, claimer, lookup, offers)
-        moves = ReservationMoves(self, claimer, lookup, allocator, conflicts, replies)
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)
 
         # clients: message handlers
         discovers = self._discovers = DiscoverHandler(
             self, lookup, exchanges, allocator, conflicts, self.wait_queue, offers, reserved, wishes
         )
-        ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
-        remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)
         requests = self.requests = RequestHandler(
-            self, authority, unclaimed, eligibility, exchanges, moves, ack_nak, remote
+            self,
+            authority,
+            ownership,
+            claimer,
+            unclaimed,
+            eligibility,
+            forwarding,
+            lookup,
+            exchanges,
+            admission,
+            conflicts,
+            allocator,
+            committer,
+            wishes,
+            replies,
         )
         release_decline = self._release_decline = ReleaseDeclineHandler(
             self, authority, termination, release_forwarding, allocator

@@ -1,11 +1,11 @@
-"""Handle DHCPREQUEST (RFC 2131 4.3.2)."""
+"""Decide whether a DHCPREQUEST gets an ACK, a NAK or no reply (RFC 2131 4.3.2). The steps stand in their order."""
 
 from __future__ import annotations
 
 from functools import partial
 from typing import Final
 
-from ....primitives.identifiers import Address
+from ....primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...authority.authority import Authority
 from ...authority.states import SETTLING
 from ...bindings.eligibility import (
@@ -19,50 +19,98 @@ from ...bindings.eligibility import (
     is_renewal,
 )
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
+from ...ownership.block_claiming import BlockClaimer
+from ...ownership.ownership import Ownership
+from ...roaming.lease_lookup import Lookup
 from ...roaming.outcomes import ClientLocated, RenewalAnswered
+from ...roaming.request_forwarding import Forwarding
+from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ..allocation.reservation_moves import ReservationMoves
+from ...state.lease import ACTIVE, HELD, LEASED, OFFERED, Lease, is_taken
+from ...state.limits import RateLimiter
+from ...state.relation import SAME_CLIENT
+from ..admission.gate import Admission
+from ..allocation.allocator import Allocator
+from ..allocation.commit import LeaseCommitter
+from ..allocation.wished_blocks import WishedBlocks
+from ..conflicts.arp_probe import Callback
+from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
-from .ack_nak import AckNakDecider
-from .remote_request import RemoteRequests
+from ..replies import ReplySender
 
 _MISFITS: Final = (Refusal.WRONG_NETWORK, Refusal.OUTSIDE_RANGES, Refusal.RESERVED_FOR_ANOTHER, Refusal.PARTNER_DIFFERS)
+# Some clients omit the reservation's identifier from their DISCOVER and get a dynamic address again. They are sent two
+# NAKs, in case one is lost, and then only one in this interval.
+MOVED_EVERY_S: Final = 3600.0
 
 
 class RequestHandler(Component):
-    """Routes a REQUEST to the node that decides about its address: this one or a peer."""
+    """Answers a REQUEST, or has the node answer it that decides about the address."""
 
     def __init__(
         self,
         state: State,
         authority: Authority,
+        ownership: Ownership,
+        claimer: BlockClaimer,
         unclaimed: UnclaimedBlocks,
         eligibility: Eligibility,
+        forwarding: Forwarding,
+        lookup: Lookup,
         exchanges: Exchanges,
-        moves: ReservationMoves,
-        ack_nak: AckNakDecider,
-        remote: RemoteRequests,
+        admission: Admission,
+        conflicts: ConflictDetector,
+        allocator: Allocator,
+        committer: LeaseCommitter,
+        wishes: WishedBlocks,
+        replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._authority = authority
+        self._ownership = ownership
+        self._claimer = claimer
         self._unclaimed = unclaimed
         self._eligibility = eligibility
+        self._forwarding = forwarding
+        self._lookup = lookup
         self._exchanges = exchanges
-        self._moves = moves
-        self._ack_nak = ack_nak
-        self._remote = remote
+        self._admission = admission
+        self._conflicts = conflicts
+        self._allocator = allocator
+        self._committer = committer
+        self._wishes = wishes
+        self._replies = replies
+        self._move_rate = RateLimiter(1 / MOVED_EVERY_S, 2)
+
+    # --- 1. which server and which address the client means -----------------------------------------
+
+    def on_other_server_chosen(self, exchange: Exchange) -> None:
+        """Free the address that was offered to a client which has chosen another server."""
+        if not self._is_lent(exchange):
+            self._committer.withdraw_offer(exchange)
+
+    def _is_lent(self, exchange: Exchange) -> bool:
+        """Return whether a partner offered the address that this node holds for the client, and will ask for it."""
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        return lease is not None and lease.address == exchange.requested and self._context.has_partner
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer a REQUEST from a client in the SELECTING, INIT-REBOOT, RENEWING or REBINDING state."""
         address, is_selecting = exchange.requested or exchange.in_use, exchange.is_selecting
         if not address:
-            address, is_selecting = self._ack_nak.implied_address(exchange, now), False
+            address, is_selecting = self._implied_address(exchange, now), False
         if address:
             self._check(address, SELECTING if is_selecting else _occasion(exchange), exchange, now)
 
-    def on_other_server_chosen(self, exchange: Exchange) -> None:
-        """Withdraw the offer to a client that has selected another server."""
-        self._ack_nak.withdraw_offer(exchange)
+    def _implied_address(self, exchange: Exchange, now: float) -> Address:
+        """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        if lease is not None and lease.state in ACTIVE:
+            return lease.address
+        exchange.on_ignored("request-without-address", NO_ADDRESS, now)
+        return NO_ADDRESS
+
+    # --- 2. a host is moved to its reserved address, since many devices never restart ---------------
 
     def _check(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         """Move the client if another address is reserved for it, else decide about ``address``."""
@@ -75,7 +123,7 @@ class RequestHandler(Component):
             and not self._may_be_from_partner(exchange, address, occasion, now)
         ):
             retry = self._exchanges.continuation(exchange, partial(self._check, address, occasion))
-            if self._moves.start(exchange, address, reserved, retry, now):
+            if self._begin_move(exchange, address, reserved, retry, now):
                 return
         self._decide(address, occasion, exchange, now)
 
@@ -88,6 +136,47 @@ class RequestHandler(Component):
         is_stored_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
         return occasion is not REBOOTING or is_stored_elsewhere or exchange.owns(self._leases.at(address))
 
+    def _begin_move(self, exchange: Exchange, address: Address, reserved: Address, then: Callback, now: float) -> bool:
+        """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
+
+        ``then`` is called if the REQUEST has to be handled again after a probe.
+        """
+        lease = self._leases.at(reserved)
+        # If the binding is this client's own, the DHCPv6 Reply that moved it was lost.
+        is_own = exchange.relation_to(lease) is SAME_CLIENT
+        if exchange.in_use and lease is not None and lease.state in HELD and not is_own:
+            return False  # another interface of the same host uses it
+        if self._allocator.is_reserved_grantable(exchange, reserved, now):
+            is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
+            return is_unused is None or (is_unused and self._move(exchange, address, now))
+        if not self._seek(exchange, reserved, now):
+            return False
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
+        return True
+
+    def _seek(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Query the owner of a reserved address and return True, or else try to claim its block."""
+        if self._lookup.confirm_address(exchange, address, now):
+            return True
+        self._claimer.want(self._context.pool.index_of(address), now)
+        return False
+
+    def reserved_located(self, exchange: Exchange, event: ClientLocated, now: float) -> None:
+        """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
+        address = exchange.requested or exchange.in_use
+        is_to_move = event.address is not None and not (event.is_held and exchange.in_use)
+        if not is_to_move or not self._move(exchange, address, now):
+            self._decide(address, _occasion(exchange), exchange, now)
+
+    def _move(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
+        is_moved = exchange.finds_reservation() or self._move_rate.allows(exchange.device, now)
+        if is_moved:
+            self._replies.nak(exchange, "another-reserved", address, now)
+        return is_moved
+
+    # --- 3. whether the client may have the address -------------------------------------------------
+
     def _decide(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
@@ -95,14 +184,77 @@ class RequestHandler(Component):
             self._unclaimed.open_for_belief(address, now)
         refusal = self._eligibility.refusal(exchange, address, occasion, now)
         if refusal is None:
-            self._ack_nak.grant(exchange, address, now)
+            self._grant(exchange, address, now)
         elif refusal in _MISFITS:
-            self._ack_nak.refuse_misfit(exchange, address, occasion, refusal, now)
+            self._refuse_misfit(exchange, address, occasion, refusal, now)
         elif refusal is Refusal.OTHER_NODE:
             self._route(exchange, address, occasion is SELECTING, now)
         else:
             retry = self._exchanges.continuation(exchange, partial(self._decide, address, occasion))
-            self._ack_nak.refuse(exchange, address, refusal, now, retry)
+            self._refuse(exchange, address, refusal, now, retry)
+
+    # --- 4. this node answers -----------------------------------------------------------------------
+
+    def _grant(self, exchange: Exchange, address: Address, now: float) -> None:
+        """Lease an address that the client may have, and acknowledge it."""
+        holder = self._leases.at(address)
+        if holder is not None and holder.state is OFFERED and exchange.owns(self._leases.last_client(address)):
+            holder = holder if exchange.owns(holder) else self._committer.cancel_offer(holder)
+        if not self._is_admitted(exchange, address, holder, now):
+            return
+        is_repeat = holder is not None and exchange.repeats(holder)
+        lease_s = self._committer.lease_time_s(exchange, address)
+        if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
+
+    def _refuse_misfit(
+        self, exchange: Exchange, address: Address, occasion: Occasion, refusal: Refusal, now: float
+    ) -> None:
+        """Answer a request for an address that the configuration does not let the client have.
+
+        Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
+        """
+        if refusal is Refusal.PARTNER_DIFFERS:
+            exchange.on_ignored(refusal.value, address, now)
+            return
+        is_foreign_network = address not in exchange.policy.network or address in self._context.pool
+        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or occasion is RENEWING)
+        is_ours = occasion is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
+        if is_ours or may_refuse or self._has_record(exchange, address):
+            self._replies.nak(exchange, refusal.value, address, now)
+            return
+        self._context.count_for(address, "unknown_address")
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+
+    def _has_record(self, exchange: Exchange, address: Address) -> bool:
+        """Return whether the client had ``address``, or has another lease, and ``address`` is ours to lease."""
+        if exchange.owns(self._leases.at(address)):
+            return True
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        is_in_range = address in exchange.policy.network and self._leases.plan.is_in_ranges(address)
+        return is_in_range and lease is not None and lease.state is LEASED
+
+    def _refuse(self, exchange: Exchange, address: Address, refusal: Refusal, now: float, retry: Callback) -> None:
+        """Answer a request for an address of this node that the client may not have now; ``retry`` follows a probe."""
+        if not self._is_admitted(exchange, address, self._leases.at(address), now):
+            return
+        if refusal is Refusal.UNKNOWN_CLIENT:
+            self._context.count_for(address, "unknown_client")
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", refusal.value, address)
+        elif refusal is Refusal.UNPROBED or refusal is Refusal.PROBING:
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "checking", Refusal.PROBING.value, address)
+            if refusal is Refusal.UNPROBED:
+                self._conflicts.probe(exchange, address, now, retry)
+        else:
+            self._replies.nak(exchange, refusal.value, address, now)
+
+    def _is_admitted(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
+        """Apply the rate limit, except for a bound address and for a client that renews its last one."""
+        if holder is not None and (is_taken(holder.state) or (exchange.in_use and exchange.owns(holder))):
+            return True
+        return self._admission.check_rate(exchange, "request-rate", now, address)
+
+    # --- 5. another node answers --------------------------------------------------------------------
 
     def _route(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
@@ -110,22 +262,70 @@ class RequestHandler(Component):
         if self._authority.state(index, now) is SETTLING:
             self._exchanges.await_owner(index, exchange)
         elif owner is not None:
-            self._remote.forward(exchange, address, owner, now)
+            self._forward(exchange, address, owner, now)
         elif not self._exchanges.await_adoption(index, exchange, now):
-            self._remote.find_owner(exchange, address, is_selecting, now)
+            self._find_owner(exchange, address, is_selecting, now)
 
-    def reserved_located(self, exchange: Exchange, event: ClientLocated, now: float) -> None:
-        """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
-        address = exchange.requested or exchange.in_use
-        is_to_move = event.address is not None and not (event.is_held and exchange.in_use)
-        if not is_to_move or not self._moves.move(exchange, address, now):
-            self._decide(address, _occasion(exchange), exchange, now)
+    def _forward(self, exchange: Exchange, address: Address, owner: NodeIdentity, now: float) -> None:
+        """Ask the peer ``owner`` whether the client may have ``address``."""
+        if self._admission.check_rate(exchange, "request-rate", now, address):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
+            self._forwarding.forward_request(
+                exchange, address, self._committer.lease_time_s(exchange, address), owner, now
+            )
+
+    def _find_owner(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
+        """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
+        index, lease_s = (
+            self._context.pool.index_of(address),
+            exchange.lease_time_s(),
+        )
+        # A peer can confirm an address for an offer although the announcement of its block is late or was lost.
+        is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
+        may_get_owner = self._ownership.is_learning or is_inquired
+        if is_selecting and not may_get_owner and not self._leases.has_block(index):
+            if not self._awaits_claim(exchange, address, now):
+                self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
+        elif not is_selecting and self._forwarding.forward_to_replicas(exchange, address, lease_s, now):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
+        else:
+            self._without_owner(exchange, address, now)
+
+    def _awaits_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
+        is_waiting = self._admission.check_rate(exchange, "", now) and self._wishes.await_claim(exchange, address, now)
+        if is_waiting:
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "waiting", "claiming", address)
+        return is_waiting
+
+    def _without_owner(self, exchange: Exchange, address: Address, now: float) -> None:
+        """Claim the block, send a NAK or stay silent when no node is known to own the requested address."""
+        index = self._context.pool.index_of(address)
+        is_authoritative = self._context.config.policy.authoritative
+        if is_authoritative and self._awaits_claim(exchange, address, now):
+            return
+        is_new_here = is_authoritative and self._ownership.is_unowned(index, now)
+        if is_new_here and not exchange.in_use:
+            # The client has probably moved here from another network with the same prefix.
+            self._replies.nak(exchange, "no-owner", address, now)
+            return
+        # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
+        # from a previous DHCP server.
+        self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(exchange, "", now))
+        self._context.count_for(address, "unknown_owner")
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 
     def owner_answered(self, event: RenewalAnswered, now: float) -> None:
-        """Resume a forwarded REQUEST with the owner's decision."""
+        """Send the ACK or NAK that the owner of a forwarded address has decided on."""
         exchange = self._exchanges.resumed(event.request)
-        if exchange is not None:
-            self._remote.owner_answered(exchange, event, now)
+        if exchange is None:
+            return
+        if event.lease_s is None:
+            self._without_owner(exchange, event.address, now)
+        elif event.lease_s:
+            self._committer.withdraw_offer(exchange)  # the client chose a peer with the same server identifier
+            self._committer.send_ack(exchange, event.address, event.lease_s, now)
+        else:
+            self._replies.nak(exchange, "owner-refused", event.address, now)
 
 
 def _occasion(exchange: Exchange) -> Occasion:
