@@ -55,6 +55,7 @@ nav:
       - how-to/automation.md
       - names.md
       - metrics.md
+      - how-to/alerts.md
       - how-to/troubleshooting.md
       - how-to/upgrade.md
       - security.md

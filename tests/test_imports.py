@@ -31,7 +31,7 @@ LAYERS = {
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config "
-        "cluster api names http control_socket core_config cli setup"
+        "cluster api alerts names http control_socket core_config cli setup"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.

@@ -27,4 +27,4 @@ def test_every_finding_is_defined_once_and_reported() -> None:
 
 def test_a_finding_follows_only_those_that_are_sent() -> None:
     causes = [FINDINGS[name] for each in FINDINGS.values() for name in each.follows]
-    assert not [each.name for each in causes if each.follows or each.is_wait]
+    assert not [each.name for each in causes if each.follows or each.is_quiet]

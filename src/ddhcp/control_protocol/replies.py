@@ -209,6 +209,7 @@ class Status(NamedNode, KeyAndConfig):
     ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
     redundancy: Redundancy
     subnet_redundancy: SubnetCounts
+    subnets_lacking_redundancy: NotRequired[Annotated[Count, "Subnets with fewer servers than intended"]]
     registry: Registry | None
     promise_margin_s: Annotated[float | None, "Time until this node's first claim expires unless refreshed"]
     times: Times
@@ -478,6 +479,15 @@ class PeerDown(NamedNode):
 
 class WaitsEnded(TypedDict):
     ended_s: Annotated[Count, "What was left of the longest wait"]
+
+
+class AlertDestination(TypedDict):
+    name: Annotated[str, "The URL's number and scheme"]
+    error: str | None
+
+
+class AlertsTested(TypedDict):
+    destinations: list[AlertDestination]
 
 
 class Draining(TypedDict):

@@ -7,7 +7,7 @@ import re
 from typing import NoReturn
 
 from ..control_protocol.client_search import COLUMNS
-from . import client_commands, commands
+from . import alert_commands, client_commands, commands
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 from .time_spans import parse_span
@@ -60,6 +60,12 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "The servers ask each other as clients would, and test the clients' DNS servers.\n"
         "No lease is taken. The exit status is 1 if there are findings.",
     ).set_defaults(exit_status=lambda found: int(bool(found["findings"])))  # fmt: skip
+    add(
+        "test-alert",
+        alert_commands.send_test,
+        "send a test message to the URLs for alerts",
+        "  ddhcp init --notify URL\n  ddhcpctl test-alert\nThe exit status is 1 if a message was not delivered.",
+    ).set_defaults(exit_status=alert_commands.exit_status)
     blocks = add(
         "blocks", commands.blocks, "show block ownership as a map and a table",
         "  ddhcpctl blocks               the map, then the blocks in use\n"

@@ -17,7 +17,17 @@ Object = dict[str, Any]
 MAX_PAGE_SIZE = 1000  # the daemon's maximum page size
 STREAMING_PAGE_SIZE = 250  # page size for long lists, so that DHCP clients are not delayed
 LONG_TIMEOUT_S = 120.0
-_SLOW_PREFIXES = ("check", "reload", "config-", "import-hosts", "reserve-host", "unreserve-host", "deny", "allow")
+_SLOW_PREFIXES = (
+    "check",
+    "reload",
+    "config-",
+    "import-hosts",
+    "reserve-host",
+    "unreserve-host",
+    "deny",
+    "allow",
+    "test-alert",
+)
 
 
 class UnsupportedByClassic(CtlError):

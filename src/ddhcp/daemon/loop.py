@@ -58,6 +58,7 @@ from .shared_config.readiness import lacks_policy
 
 if TYPE_CHECKING:  # optional components are imported on first use
     from ..settings.listen_address import ListenAddress
+    from .alerts.service import Alerts
     from .http.access import Access
     from .http.service import HttpServer
     from .links.dhcp6.prefix_routes import PrefixRoutes
@@ -199,6 +200,7 @@ class Loop:
         self._request_queue: RequestQueue | None = None
         self._http: HttpServer | None = None
         self._names: NameService | None = None
+        self._alerts: Alerts | None = None
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
         self._backoff_until = self._rebuild_at = self._survey_at = 0.0
@@ -270,6 +272,16 @@ class Loop:
         if self._names is not None:
             self._names.configure(settings)
             self._names.start()
+
+    def _configure_alerts(self, settings: Settings) -> None:
+        if self._alerts is None and schema.wants_alerts(settings):
+            from .alerts.service import Alerts
+
+            api, background = self._control_handler.api, self._config.runtime.background
+            self._alerts = Alerts(self._node, api.findings, self._log, self._hooks, background, self._store.path)
+            api.alerts = self._alerts
+        if self._alerts is not None:
+            self._alerts.configure(settings)
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         self._survey_at = 0.0  # a transfer must not lose time with each of its messages
@@ -383,6 +395,7 @@ class Loop:
         if self._http is not None:
             self._http.start()
         self._configure_names(self._config.effective.settings)
+        self._configure_alerts(self._config.effective.settings)
 
     def _restore(self, stored: StoreContents, now: float) -> None:
         """Start an empty node. The next rescan gives it the server link."""
@@ -491,6 +504,8 @@ class Loop:
             deadlines.append(self._routes.deadline())
         if self._hooks is not None:
             deadlines.append(self._hooks.deadline())
+        if self._alerts is not None:
+            deadlines.append(self._alerts.deadline())
         if self._control is not None:
             deadlines.append(self._control.deadline())
         if self._request_queue is not None:
@@ -514,6 +529,8 @@ class Loop:
             self._guard.run(self._routes.run, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
+        if self._alerts is not None:
+            self._guard.run(self._alerts.run, now)
         if self._control is not None:
             self._guard.run(self._control.close_overdue, now)
         if self._request_queue is not None:
@@ -582,6 +599,7 @@ class Loop:
         if schema.LOG_LEVEL.key in change.applied:
             self._log.level = change.log_level
         self._peers.name_peers(change.settings[schema.PEERS], now)
+        self._configure_alerts(change.settings)
         self._configure_interfaces(change.settings)
         self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)  # also detects the default options again
 

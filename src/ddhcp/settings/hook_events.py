@@ -12,6 +12,7 @@ EVENTS = {
     "dhcp6-address-declined": "conflict6",
     "peer-up": "peer-up",
     "peer-down": "peer-down",
+    "finding": "finding",
 }
 # Calls with arguments, which a hook that expects IPv4 addresses must not get.
 IPV6_CALLS = ("lease6", "release6")

@@ -275,10 +275,27 @@ HOOK: Setting[str | None] = Setting(
 )  # fmt: skip
 HOOK_EVENTS = Setting(
     "hook.events", ListOf(Choice(*EVENT_NAMES, metavar="EVENT"), len(EVENT_NAMES)), (),
-    "Further events that run the hook command: about address blocks, peers and DHCPv6 leases",
+    "Further events that run the hook command: about findings, address blocks, peers and DHCPv6 leases",
     "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
     flag_help=f"additional event that runs the hook; repeatable: {', '.join(EVENT_NAMES)}",
 )  # fmt: skip
+ALERT_URL_FILE: Setting[str | None] = Setting(
+    "alerts.url-file",
+    PATH,
+    None,
+    "File of Apprise URLs, one per line, to which this server sends its problems",
+    "none: no messages",
+    example="/etc/ddhcp/lan.notify",
+    reloadable=True,
+)
+ALERT_DELAY = Setting(
+    "alerts.delay",
+    Seconds(0, 86400),
+    30.0,
+    "How long a problem must last, or be absent, until a message or the hook reports that. Raise it if a partner's "
+    "reboot should send nothing",
+    reloadable=True,
+)
 STORE_PATH: Setting[str | None] = Setting(
     "store.path", STORE, None,
     "Path of the SQLite lease store; \"memory\" disables persistence",
@@ -391,6 +408,7 @@ TABLES = {
     "conflicts": "Address conflict detection.",
     "limits": "Limits on clients.",
     "hook": "An external command that runs on events.",
+    "alerts": "Messages about problems, by mail, ntfy, webhook or chat.",
     "store": "Lease persistence.",
     "control": "The control socket.",
     "http": "Metrics, JSON API and dashboard.",
@@ -412,7 +430,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
-    HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
+    HOOK, HOOK_EVENTS, ALERT_URL_FILE, ALERT_DELAY, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
@@ -421,6 +439,11 @@ SETTINGS: tuple[Setting[object], ...] = (
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.
 UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIMEOUT)
+
+
+def wants_alerts(settings: Settings) -> bool:
+    """Return whether findings that begin or end are reported, by message or to the hook."""
+    return settings[ALERT_URL_FILE] is not None or "finding" in settings[HOOK_EVENTS]
 
 
 def ipv4_interfaces(settings: Settings) -> tuple[str, ...]:

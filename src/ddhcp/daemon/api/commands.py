@@ -32,6 +32,7 @@ from ..host_names import HostNames
 from ..logs.recent import RecentEvents
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
+from .alert_command import AlertSender, send_test_alert
 from .arguments import (
     Answer,
     Arguments,
@@ -117,6 +118,7 @@ class Api:
         self._option_source: Callable[[int], str] = lambda code: ""  # the flag, or file and line, that sets an option
         self._runtime_options: set[int] = set()  # options that were set by a request
         self._started_at = time.time()
+        self.alerts: AlertSender | None = None
         self._commands: dict[str, Callable[[Arguments], Answer | Deferred[Answer]]] = {
             "status": lambda arguments: self._status()[0],
             "check": lambda arguments: self._check.run(),
@@ -160,6 +162,7 @@ class Api:
                 node, self._feed(arguments), arguments, self.cluster.evidence.absentees(), clock()
             ),
             "end-wait": lambda arguments: end_waits(node, self._feed(arguments), clock()),
+            "test-alert": lambda arguments: send_test_alert(self.alerts).map(dict),
             "drain": self._drain,
             "reload": self._reload,
         }
@@ -176,12 +179,12 @@ class Api:
     def cluster(self) -> ClusterDispatcher:
         """The dispatcher of management messages between daemons."""
         cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
-        cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self._status()[1]]
+        cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self.findings()]
         return cluster
 
     @cached_property
     def _check(self) -> Check:
-        return Check(self._node, self.cluster.evidence, self._redundancy, lambda: self._status()[1], self._clock)
+        return Check(self._node, self.cluster.evidence, self._redundancy, self.findings, self._clock)
 
     @cached_property
     def _redundancy(self) -> SubnetRedundancy:
@@ -240,6 +243,10 @@ class Api:
 
     # --- read-only commands ---------------------------------------------------------------------
 
+    def findings(self) -> list[Problem]:
+        """Return the health problems of the status, worst first."""
+        return self._status()[1]
+
     def _status(self) -> tuple[Answer, list[Problem]]:
         """Return the status, and the health problems in it."""
         node, inspect, daemon, pool, now = (
@@ -265,6 +272,8 @@ class Api:
 
             ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
+        if self.alerts is not None:
+            found += self.alerts.problems()
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
@@ -312,6 +321,7 @@ class Api:
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy),
             "subnet_redundancy": self._redundancy.counts(now),
+            "subnets_lacking_redundancy": self._redundancy.lacking(self._config.manager.effective.settings, now),
             "registry": registry
             and {
                 "is_away": bool(registry.problem),

@@ -263,6 +263,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
     "peer-down": Command("PeerDown", _PEER | DRY_RUN, required=("node",)),
     "retire": Command("NamedNode", _PEER | DRY_RUN, required=("node",)),
     "end-wait": Command("WaitsEnded", DRY_RUN),
+    "test-alert": Command("AlertsTested"),
     "drain": Command("Draining", DRY_RUN),
     "reload": Command("Reloaded", DRY_RUN),
 }

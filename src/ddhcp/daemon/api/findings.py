@@ -25,7 +25,7 @@ class Finding:
     level: str = WARNING
     failing_if: str = ""  # when an occurrence is failing although ``level`` is not
     follows: tuple[str, ...] = ()  # findings that explain this one, which then needs no message of its own
-    is_wait: bool = False  # it ends by itself, so it needs no message
+    is_quiet: bool = False  # it ends by itself or may be intended, so it needs no message
     page: str = ""  # where the manual says more
 
 
@@ -58,7 +58,7 @@ STATUS_FINDINGS: Final = (
         "No other server",
         "No other server has been seen for three times `claiming.block-timeout`.",
         "Add a server, or check the link, key and firewalls.",
-        follows=_LOST_CONTACT,
+        is_quiet=True,
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
     ),
     Finding(
@@ -131,7 +131,7 @@ STATUS_FINDINGS: Final = (
         "Waiting for partners",
         "After a long absence, this server waits for its partners.",
         "Start the partners, or wait.",
-        is_wait=True,
+        is_quiet=True,
         page="how-to/two-servers.md#states",
     ),
     Finding(
@@ -139,14 +139,14 @@ STATUS_FINDINGS: Final = (
         "Recovering leases",
         "This server may lack leases, so new clients wait.",
         "Start the server that has the leases, or wait.",
-        is_wait=True,
+        is_quiet=True,
     ),
     Finding(
         "takeover-pending",
         "Takeover pending",
         "The free addresses of a server that was declared down are not usable yet.",
         "Start that server, or wait.",
-        is_wait=True,
+        is_quiet=True,
     ),
     # --- clients and subnets
     Finding(
@@ -341,6 +341,13 @@ STATUS_FINDINGS: Final = (
         "Remove one of the two.",
     ),
     # --- other services
+    Finding(
+        "alerts-failing",
+        "Alerts not delivered",
+        "A message could not be delivered, or `alerts.url-file` is unusable.",
+        "Check the URL and the service, and run `ddhcpctl test-alert`.",
+        page="how-to/alerts.md",
+    ),
     Finding(
         "hook-failing",
         "Hook cannot be run",

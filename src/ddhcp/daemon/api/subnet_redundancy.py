@@ -281,17 +281,29 @@ class SubnetRedundancy:
         found = Counter(each.state for each in self.judgements(now).values())
         return {state: found[state] for state in STATES if state != UNUSED}
 
+    def lacking(self, settings: Settings, now: float) -> int:
+        """Count the subnets with fewer servers than intended, whatever the cause."""
+        judged = self.judgements(now).values()
+        return len(_unserved(judged)) + len(_single_by_accident(judged, settings))
+
     def problems(self, settings: Settings, now: float) -> Iterator[Problem]:
         """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
         if self._node.inspect.totals().is_learning:  # it may not know its peers yet
             return
         judged = self.judgements(now).values()
-        unserved = [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
-        yield from _grouped("subnet-unserved", "No server is known to serve", unserved)
+        yield from _grouped("subnet-unserved", "No server is known to serve", _unserved(judged))
         if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
-            on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
-            single = [x for x in judged if x.is_at_risk and x.subnet.network not in on_purpose]
+            single = [x for x in _single_by_accident(judged, settings) if x.is_at_risk]
             yield from _grouped("subnet-not-redundant", "Only one server serves", single)
+
+
+def _unserved(judged: Iterable[Judgement]) -> list[Judgement]:
+    return [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
+
+
+def _single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[Judgement]:
+    on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
+    return [x for x in judged if x.state == SINGLE and x.subnet.network not in on_purpose]
 
 
 def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]:

@@ -49,6 +49,7 @@ def make_app(
         Route("/metrics", partial(_metrics, queries, render_metrics)),
         Route("/healthz", partial(_liveness, queries)),
         Route("/readyz", partial(_readiness, queries)),
+        Route("/redundantz", partial(_redundancy, queries)),
         Route(f"{PREFIX}/openapi.json", _openapi),
         Route(PREFIX + EVENT_STREAM, streams.handle),
         *(Route(PREFIX + each.pattern, partial(_dispatch, queries, each), methods=[each.method]) for each in ENDPOINTS),
@@ -89,10 +90,22 @@ async def _readiness(queries: Queries, request: Request) -> Response:
     status = await queries.status()
     public = [{"name": x["name"], "level": x["level"], "text": x["summary"]} for x in status["problems"]]
     failing, warnings = ([x for x in public if x["level"] == level] for level in ("failing", "warning"))
-    is_ready = not (failing or status["learning"] or status["stopping"])
+    is_ready = _is_ready(status)
     state = "stopping" if status["stopping"] else "learning" if status["learning"] else status["health"]
     answer = {"ready": is_ready, "state": state, "problems": failing} | ({"warnings": warnings} if warnings else {})
     return _json(answer, 200 if is_ready else 503)
+
+
+async def _redundancy(queries: Queries, request: Request) -> Response:
+    status = await queries.status()
+    is_ready, lacking = _is_ready(status), status["subnets_lacking_redundancy"]
+    is_redundant = is_ready and not lacking
+    answer = {"redundant": is_redundant, "ready": is_ready, "subnets_lacking_redundancy": lacking}
+    return _json(answer, 200 if is_redundant else 503)
+
+
+def _is_ready(status: Mapping[str, Any]) -> bool:
+    return not (status["health"] == "failing" or status["learning"] or status["stopping"])
 
 
 async def _openapi(request: Request) -> Response:

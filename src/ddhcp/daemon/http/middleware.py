@@ -26,7 +26,7 @@ PERSON = "ddhcp-user"  # a request header with the name of who makes a change, p
 MAX_PERSON = 64  # characters
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 # These need no token, as they reveal no client data. The dashboard must load before it can ask for one.
-PUBLIC = frozenset({"/healthz", "/readyz", *FILES})
+PUBLIC = frozenset({"/healthz", "/readyz", "/redundantz", *FILES})
 _BEARER = 'Bearer realm="ddhcp"'
 HEADERS = (
     (

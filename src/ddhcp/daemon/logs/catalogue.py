@@ -456,6 +456,13 @@ EVENTS: tuple[LogEvent, ...] = (
         "lines-suppressed", (_D, _I, _W, _E), "An event exceeded the log rate limit.",
         of="name of that event", lines="number of suppressed lines",
     ),
+    _event(
+        "finding", _I, "A problem began, became failing, or ended. Logged only if alerts or their hook event are on.",
+        state="`began` or `ended`", finding="the problem's name", subject="server, interface or subnet, if any",
+        severity="`warning` or `failing`", text="cause and cure",
+    ),
+    _event("alert-sent", _I, "An alert was delivered.", destination="number and scheme of the URL"),
+    _event("alert-failed", _W, "An alert could not be sent.", destination="number and scheme of the URL", error=ERROR),
     _event("hook-failed", _E, "The hook command could not be run.", command="path of the hook", error=ERROR),
     _event("hook-killed", _W, "A hook command timed out and was killed.", pid="process ID", seconds="the time limit"),
     _event(

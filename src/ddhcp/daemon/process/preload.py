@@ -17,6 +17,7 @@ _MODULES = (
     "ddhcp.daemon.config_check",
     "ddhcp.daemon.names.config",
     "ddhcp.daemon.names.service",
+    "ddhcp.daemon.alerts.service",
 )
 _DYNAMIC_DNS = "ddhcp.daemon.names.ddns.updates"
 

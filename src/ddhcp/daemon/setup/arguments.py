@@ -18,7 +18,7 @@ Set up and start the first server: configuration, key, token and service.
 On a terminal it asks for what is not given. It takes over the leases and the
 policy of an earlier ddhcp on the interface. Run it again to see the
 dashboard's address and the command for further servers, or on any server to
-add --domain, --answer-dns or --tls."""
+add --domain, --answer-dns, --notify or --tls."""
 _INIT_EXAMPLES = """\
 examples:
   ddhcp init
@@ -96,6 +96,13 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             "--answer-dns", action="store_true",
             help=f"answer DNS queries for the clients' names on port {names.SUGGESTED_PORT}",
         )  # fmt: skip
+        command.add_argument(
+            "--notify",
+            metavar="URL",
+            action="append",
+            help="send alerts to this Apprise URL, such as ntfys://ntfy.sh/TOPIC; repeatable; - asks for the URL, "
+            "none turns alerts off",
+        )
         command.add_argument("--tls", action="store_true", help="encrypt the dashboard with a self-signed certificate")
         command.add_argument("--tls-cert", metavar="FILE", help="encrypt it with this certificate chain (PEM)")
         command.add_argument("--tls-key", metavar="FILE", help="the private key (default: in the certificate's file)")

@@ -31,7 +31,7 @@ from ..links.interfaces import get_interface, interface_with_address
 from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
-from . import first_policy, join_token, summary, switches
+from . import first_policy, join_token, notify, summary, switches
 from .arguments import DASHBOARD_PORT, build_parser
 from .dialogue import Dialogue
 from .host import (
@@ -97,7 +97,10 @@ class _Setup:
     def run(self) -> int:
         instance = self._instance
         secret = self._read_token() if self._is_join else None
+        destinations = notify.wanted_destinations(self._options.notify)
         has_unit = self._run_again(secret) if self._is_set_up() else self._prepare(secret)
+        if destinations is not None:
+            notify.set_destinations(instance, destinations)
         instance.start(has_unit=has_unit)
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])

@@ -38,12 +38,12 @@ def dashboard_token(secret: bytes) -> str:
 
 
 def hide_from_process_list() -> None:
-    """Overwrite join tokens in this process's command line, which every local user can read."""
+    """Overwrite join tokens and URLs in this process's command line, which every local user can read."""
     with contextlib.suppress(OSError):  # a kernel may forbid it; the token can be given in a file instead
         fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
         start = int(fields[_ARG_START - _FIELDS_UP_TO_NAME - 1])
         words = Path("/proc/self/cmdline").read_bytes().split(b"\0")
-        hidden = (b"x" * len(word) if f"{_PREFIX}.".encode() in word else word for word in words)
+        hidden = (b"x" * len(word) if f"{_PREFIX}.".encode() in word or b"://" in word else word for word in words)
         with open("/proc/self/mem", "r+b", buffering=0) as memory:
             memory.seek(start)
             memory.write(b"\0".join(hidden))

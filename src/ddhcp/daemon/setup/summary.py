@@ -18,6 +18,7 @@ from ..process.swarm_keys import signing_secret
 from . import join_token
 from .host import Link
 from .instance import Instance
+from .notify import destination_labels
 
 _COLUMNS = 79
 
@@ -57,6 +58,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: Object, 
         "unit": instance.unit if has_unit else None,
         "dashboard": _dashboard(instance, settings, link),
         "dns": list(settings[names.LISTEN]),
+        "alerts": destination_labels(settings[schema.ALERT_URL_FILE]),
         "join_token": token,
         "join_command": f"ddhcp join {link.address.ip} {token}"
         + "".join(flag for flag, is_on in flags.items() if is_on),
@@ -103,6 +105,10 @@ def text(result: Object, *, with_join_command: bool) -> str:
         lines.append(f"Dashboard  {result['dashboard']}")
     if result["dns"]:
         lines.append(f"DNS        have your resolver forward the clients' domain to {result['dns'][0]}")
+    if result["alerts"]:
+        lines.append(f"Alerts     {', '.join(result['alerts'])}; to test: ddhcpctl test-alert")
+    else:
+        lines.append("Alerts     none; to hear of a failure: ddhcp init --notify URL")
     lines += ["Status     ddhcpctl status", "Policy     ddhcpctl config show", f"Settings   {result['config']}"]
     if result["unit"]:
         lines.append(f"Service    {result['unit']}, starts at boot")

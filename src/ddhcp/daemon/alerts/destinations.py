@@ -1,0 +1,58 @@
+"""The URLs to which messages go. They contain passwords, so no message or log line quotes one."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from ...console.errors import StartError
+from ..process.secret_files import read_secret
+
+MAX_URLS: Final = 8  # each takes a thread, and the systemd unit allows 64 tasks
+MAX_FILE_BYTES: Final = 65536
+EXAMPLES: Final = "ntfys://HOST/TOPIC, mailtos://USER:PASSWORD@DOMAIN or a webhook's https://HOST/PATH"
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """A URL, and the ``label`` that stands for it in public."""
+
+    label: str
+    url: str = field(repr=False)
+
+    @property
+    def digest(self) -> str:
+        """What stands for the URL in the saved state."""
+        return hashlib.sha256(self.url.encode()).hexdigest()[:16]
+
+
+def parse_destinations(lines: Iterable[str]) -> list[Destination]:
+    """Read one URL from each line that is no comment. Raises :class:`StartError`."""
+    urls = dict.fromkeys(url for line in lines if (url := line.strip()) and not url.startswith("#"))
+    if len(urls) > MAX_URLS:
+        raise StartError(f"alerts can go to {MAX_URLS} URLs, not {len(urls)}; one URL may name several recipients")
+    found = []
+    for number, url in enumerate(urls, 1):
+        scheme = re.match(r"([A-Za-z0-9]{1,32})://", url)
+        if scheme is None or not url.isprintable():
+            raise StartError(f"alert URL {number} is no URL; write {EXAMPLES}")
+        found.append(Destination(f"URL {number} ({scheme[1].lower()})", url))
+    if found and find_spec("apprise") is None:
+        raise StartError("alerts need Apprise; install ddhcp with the extra `notify`, or Debian's package apprise")
+    return found
+
+
+def read_destinations(path: str) -> list[Destination]:
+    """Read the file of ``alerts.url-file``. Raises :class:`StartError`."""
+    try:
+        content, _ = read_secret(Path(path), "the URL file", "echo URL", MAX_FILE_BYTES)
+    except OSError as error:
+        raise StartError(f"the URL file {path}: {error.strerror}") from None
+    if len(content) > MAX_FILE_BYTES:
+        raise StartError(f"the URL file {path} is larger than {MAX_FILE_BYTES} bytes; write one URL per line")
+    return parse_destinations(content.decode("utf-8-sig", errors="replace").splitlines())

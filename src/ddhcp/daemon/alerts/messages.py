@@ -1,0 +1,62 @@
+"""The wording of the messages."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from ...console.durations import duration
+from ..api.findings import FAILING, FINDINGS
+from ..api.health import MAX_NAMED, listed
+from .episodes import Alert
+
+
+class Message(NamedTuple):
+    """Plain text. ``kind``: Apprise's "info", "success", "warning" or "failure"."""
+
+    title: str
+    body: str
+    kind: str
+
+
+def trial_message(server: str) -> Message:
+    """Return the message of ``ddhcpctl test-alert``."""
+    return Message(f"ddhcp on {server}: Test", f"Alerts of the DHCP server {server} arrive here.", "info")
+
+
+def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str]) -> Message:
+    """Put changes into one message, the worst first. ``flapping``: the findings whose next message has to wait."""
+    groups: dict[tuple[str, bool], list[Alert]] = {}
+    for each in sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING)):
+        groups.setdefault((each.name, each.has_ended), []).append(each)
+    worst, *others = groups.values()
+    title = f"ddhcp on {server}: {_heading(worst)}" + (f" (+{len(others)} more)" if others else "")
+    kind = "success" if worst[0].has_ended else "failure" if worst[0].level == FAILING else "warning"
+    return Message(title, "\n\n".join(_paragraph(group, flapping) for group in groups.values()), kind)
+
+
+def _heading(group: Sequence[Alert]) -> str:
+    heading = FINDINGS[group[0].name].title
+    if subjects := [each.subject for each in group if each.subject]:
+        heading += f" ({_one_line(listed(subjects))})"
+    return f"Resolved: {heading}" if group[0].has_ended else heading
+
+
+def _paragraph(group: Sequence[Alert], flapping: Collection[str]) -> str:
+    first = min(group, key=lambda alert: alert.since)
+    since = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(first.since))
+    lines = [_heading(group)]
+    if first.has_ended:
+        lines.append(f"{first.name} began {since}, and lasted {duration(round(first.lasted_s))}.")
+    else:
+        lines += map(_one_line, list(dict.fromkeys(each.text for each in group))[:MAX_NAMED])
+        lines.append(f"{first.name}, {group[0].level} since {since}.")
+    if first.name in flapping:
+        lines.append("This finding keeps changing, so the next message about it may be up to an hour late.")
+    return "\n".join(lines)
+
+
+def _one_line(text: str) -> str:
+    """Keep a name from the network from adding lines or mail headers."""
+    return "".join(each if each.isprintable() else " " for each in text)

@@ -1,0 +1,55 @@
+"""What one destination has yet to be told, and when: retries, and the limit on flapping. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from .episodes import Alert, Key
+
+MAX_PER_HOUR: Final = 5  # messages about one finding; odd, so that a flapping one is last reported as present
+MAX_WAITING: Final = 4096  # changes; the oldest is dropped
+FIRST_RETRY_S: Final = 10.0
+LONGEST_RETRY_S: Final = 600.0
+_HOUR_S: Final = 3600.0
+
+
+class Outbox:
+    """Keeps only the latest change of each finding, so an outage of the destination ends with one message."""
+
+    def __init__(self, waiting: Iterable[Alert]) -> None:
+        self.waiting: dict[Key, Alert] = {}
+        self.error = ""  # of the latest attempt
+        self._sent_at: dict[str, list[float]] = {}  # by the finding's name
+        self._retry_at = self._retry_s = 0.0
+        self.add(waiting)
+
+    def add(self, alerts: Iterable[Alert]) -> None:
+        """Queue changes."""
+        for each in alerts:
+            self.waiting[each.key] = each
+            if len(self.waiting) > MAX_WAITING:
+                del self.waiting[next(iter(self.waiting))]
+
+    def due(self, now: float) -> list[Alert]:
+        """Return the changes to send now."""
+        if now < self._retry_at:
+            return []
+        return [each for each in self.waiting.values() if self.messages_left(each.name, now)]
+
+    def messages_left(self, name: str, now: float) -> int:
+        """Return how many messages about a finding may be sent at present."""
+        return MAX_PER_HOUR - sum(now - at < _HOUR_S for at in self._sent_at.get(name, ()))
+
+    def on_result(self, alerts: Sequence[Alert], error: str, now: float) -> None:
+        """Note the outcome of a message about ``alerts``."""
+        self.error = error
+        self._retry_s = min(max(FIRST_RETRY_S, 2 * self._retry_s), LONGEST_RETRY_S) if error else 0.0
+        self._retry_at = now + self._retry_s
+        if error:
+            return
+        for name in {each.name for each in alerts}:
+            self._sent_at[name] = [*self._sent_at.get(name, ()), now][-MAX_PER_HOUR:]
+        for each in alerts:
+            if self.waiting.get(each.key) is each:  # or it has changed again meanwhile
+                del self.waiting[each.key]

@@ -1,0 +1,40 @@
+"""The file that lets a restart neither repeat nor lose a message. Without it, standing findings are sent again."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import astuple
+from pathlib import Path
+from typing import Final
+
+from ..api.findings import FINDINGS
+from ..runtime.files import read_text, replace_text
+from .episodes import Alert
+
+SENT: Final = "sent"
+UNSENT: Final = "unsent"
+_MAX_TIME: Final = 2.0**33  # the year 2242
+
+State = dict[str, list[Alert]]  # the standing findings under SENT and UNSENT, and each outbox under its URL's digest
+
+
+def save(path: Path, state: State) -> None:
+    """Replace the file. Raises OSError."""
+    replace_text(path, json.dumps({key: [astuple(each) for each in alerts] for key, alerts in state.items()}), 0o600)
+
+
+def load(path: Path) -> State:
+    """Return what this version can read of the file."""
+    try:
+        document = json.loads(read_text(path))
+        return {key: list(filter(None, map(_alert, rows))) for key, rows in document.items()}
+    except (ValueError, TypeError, AttributeError):
+        return {}
+
+
+def _alert(row: object) -> Alert | None:
+    match row:
+        case [str(name), str(subject), str(level), str(text), float(since), bool(has_ended), float(lasted_s)]:
+            if name in FINDINGS and 0 <= since < _MAX_TIME and 0 <= lasted_s < _MAX_TIME:
+                return Alert(name, subject, level, text, since, has_ended, lasted_s)
+    return None

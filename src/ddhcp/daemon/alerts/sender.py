@@ -1,0 +1,90 @@
+"""The child process of :mod:`.delivery`: reads jobs as JSON, calls Apprise, and prints an error or "" for each."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import re
+import sys
+import threading
+import time
+from contextvars import ContextVar
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import apprise
+
+SEND_TIMEOUT_S: Final = 20.0
+_INVALID: Final = "Apprise does not know this service, or a part of the URL is missing"
+# Apprise only logs why it failed, and may quote the URL there. So nothing but these patterns is passed on.
+_CAUSES: Final = (
+    (r"CERTIFICATE_VERIFY_FAILED", "the server's certificate is not trusted"),
+    (r"\[SSL|STARTTLS extension", "the server does not offer TLS on this port"),
+    (r"\[Errno -?\d+\] ([A-Za-z ]+)", r"\1"),
+    (r"error=(\d{3})\b", r"HTTP status \1"),
+    (r"\(53[045], b", "the mail server refuses the user or password"),
+    (r"\(([45]\d\d), b", r"SMTP status \1"),
+    (r"timed out", "timed out"),
+)
+_logged: ContextVar[list[str]] = ContextVar("logged")
+
+
+class _Collector(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        if "Payload" not in (line := record.getMessage()):  # a finding's text may name an error too
+            _logged.get([]).append(line)
+
+
+def _service(url: str) -> Any:
+    """Return Apprise's service for a URL, or None. A web address that belongs to none is a webhook for JSON."""
+    try:
+        service = apprise.Apprise.instantiate(url)
+        if service is not None or not url.lower().startswith(("http://", "https://")):
+            return service
+        parts = urlsplit(url)
+        query = "&".join(f"-{each}" for each in parts.query.split("&") if each)  # "-" passes a parameter on
+        return apprise.Apprise.instantiate(
+            f"{parts.scheme.replace('http', 'json')}://{parts.netloc}{parts.path}?{query}"
+        )
+    except (ValueError, TypeError):
+        return None
+
+
+def _send(service: Any, title: str, body: str, kind: str) -> str:
+    _logged.set([])
+    service.asset.async_mode = False  # so that it logs in this thread
+    if apprise.Apprise(service).notify(body, title, kind, body_format=apprise.NotifyFormat.TEXT):
+        return ""
+    for pattern, cause in _CAUSES:
+        if found := re.search(pattern, "\n".join(_logged.get())):
+            return found.expand(cause)
+    return "the service did not accept the message"
+
+
+def main() -> None:
+    """Run all jobs at once, so that a service that hangs delays no other."""
+    logger = logging.getLogger("apprise")
+    jobs = [(_service(url), message) for url, message in json.load(sys.stdin)]
+    logger.addHandler(_Collector())
+    logger.setLevel(logging.DEBUG)
+    errors = [_INVALID if service is None else "" for service, _ in jobs]
+
+    def run(number: int, service: Any, message: list[str]) -> None:
+        errors[number] = _send(service, *message)
+
+    threads = []
+    for number, (service, message) in enumerate(jobs):
+        if service is not None and message is not None:
+            errors[number] = "timed out"
+            threads.append(threading.Thread(target=run, args=(number, service, message)))
+            threads[-1].start()
+    until = time.monotonic() + SEND_TIMEOUT_S
+    for thread in threads:
+        thread.join(max(0.0, until - time.monotonic()))
+    print(json.dumps(errors), flush=True)
+    os._exit(0)  # without waiting for a thread that hangs
+
+
+if __name__ == "__main__":
+    main()

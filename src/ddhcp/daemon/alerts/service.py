@@ -1,0 +1,200 @@
+"""Drive the alerts: look at the findings every few seconds, report their changes, and start the deliveries."""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from ...console.errors import StartError
+from ...core import Node
+from ...settings import Settings, schema
+from ...system.clock import boot_time
+from ..api.arguments import RequestError
+from ..api.findings import FINDINGS
+from ..api.health import Problem, finding
+from ..api.redundancy import label
+from ..hooks import Hooks
+from ..logs.event_log import EventLog
+from ..runtime.deferred import Deferred
+from . import saved_state
+from .delivery import Job, deliver
+from .destinations import Destination, read_destinations
+from .episodes import Alert, Episodes
+from .messages import compose, trial_message
+from .outbox import Outbox
+from .saved_state import SENT, UNSENT
+
+LOOK_EVERY_S: Final = 5.0
+
+
+class Alerts:
+    """The alerts of one daemon. ``findings()``: those of its status. The state is saved beside the lease ``store``."""
+
+    def __init__(
+        self,
+        node: Node,
+        findings: Callable[[], list[Problem]],
+        log: EventLog,
+        hooks: Hooks | None,
+        run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]],
+        store: Path | None,
+        clock: Callable[[], float] = boot_time,
+    ) -> None:
+        self._node = node
+        self._findings = findings
+        self._log = log
+        self._hooks = hooks
+        self._run_in_thread = run_in_thread
+        self._clock = clock
+        self._path = None if store is None else store.with_name(f"{store.name}.alerts")
+        saved = {} if self._path is None else saved_state.load(self._path)
+        self._episodes = Episodes()
+        self._episodes.restore(saved.pop(SENT, ()), clock(), is_sent=True)
+        self._episodes.restore(saved.pop(UNSENT, ()), clock(), is_sent=False)
+        self._outboxes = {digest: Outbox(waiting) for digest, waiting in saved.items()}
+        self._destinations: list[Destination] = []
+        self._url_file: str | None = None
+        self._file_error = ""
+        self._delay_s = 0.0
+        self._look_at = math.inf
+        self._is_sending = self._is_testing = self._is_saving = self._is_unsaved = False
+
+    def configure(self, settings: Settings) -> None:
+        """Apply the settings, and read the URLs again."""
+        self._delay_s, self._url_file = settings[schema.ALERT_DELAY], settings[schema.ALERT_URL_FILE]
+        self._look_at = self._clock() if schema.wants_alerts(settings) else math.inf
+        self._read_urls()
+
+    def _read_urls(self) -> None:
+        """An unusable file is a finding, since it must not keep a DHCP server from starting."""
+        try:
+            self._destinations = [] if self._url_file is None else read_destinations(self._url_file)
+        except StartError as error:
+            self._file_error = str(error)
+            self._log.write(logging.WARNING, "alert-failed", {"error": self._file_error})
+            return
+        standing = [each for each in self._episodes.standing(is_sent=True) if each.name != "alerts-failing"]
+        self._outboxes = {x.digest: self._outboxes.get(x.digest) or Outbox(standing) for x in self._destinations}
+        self._file_error, self._is_unsaved = "", True
+
+    def problems(self) -> Iterator[Problem]:
+        """Report why messages do not arrive."""
+        if self._file_error:
+            text = f"The URLs for alerts cannot be used: {self._file_error}. Then run `ddhcpctl test-alert`."
+            yield finding("alerts-failing", text)
+        for each in self._destinations:
+            outbox = self._outboxes[each.digest]
+            if outbox.error:
+                retry = " Delivery is retried." if outbox.waiting else ""
+                text = f"Alerts do not reach {each.label}: {outbox.error}.{retry} {FINDINGS['alerts-failing'].cure}"
+                yield finding("alerts-failing", text, subjects=[each.label])
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is next due."""
+        return self._look_at
+
+    def run(self, now: float) -> None:
+        """Report what has changed, and send what is due."""
+        if now < self._look_at:
+            return
+        self._look_at = now + LOOK_EVERY_S
+        found = [*self._findings(), *self._partners_down(now)]
+        changes = self._episodes.observe(found, self._delay_s, now, time.time())
+        for alert in changes.all:
+            self._report(alert)
+        labels = {each.digest: each.label for each in self._destinations}
+        for digest, outbox in self._outboxes.items():
+            outbox.add(each for each in changes.to_send if each.key != ("alerts-failing", labels.get(digest)))
+        self._is_unsaved |= bool(changes.all or changes.to_send)
+        self._send(now)
+        self._save()
+
+    def _partners_down(self, now: float) -> Iterator[Problem]:
+        """The status stops warning of a partner once it is declared down, which must not pass for its return."""
+        for peer in self._node.inspect.known_peers(now):
+            if peer.is_partner and peer.state == "down":
+                text = f"{label(peer)} is down. {FINDINGS['peer-missing'].cure}"
+                yield finding("peer-missing", text, subjects=[label(peer)])
+
+    def _report(self, alert: Alert) -> None:
+        fields = {
+            "state": "ended" if alert.has_ended else "began",
+            "finding": alert.name,
+            "subject": alert.subject,
+            "severity": alert.level,
+            "text": alert.text,
+        }
+        self._log.write(logging.INFO, "finding", fields)
+        if self._hooks is not None:
+            self._hooks.call_for_event("finding", fields)
+
+    def _send(self, now: float) -> None:
+        if self._is_sending:
+            return
+        batches: dict[Destination, list[Alert]] = {}
+        jobs: list[Job] = []
+        for destination in self._destinations:
+            outbox = self._outboxes[destination.digest]
+            if due := outbox.due(now):
+                batches[destination] = due
+                flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
+                jobs.append((destination.url, compose(self._node.config.name, due, flapping)))
+
+        def done(errors: list[str] | Exception) -> None:
+            self._is_sending = False
+            self._on_results(batches, errors)
+
+        if jobs:
+            running = self._run_in_thread(partial(deliver, jobs))
+            self._is_sending = True
+            running.then(done)
+
+    def send_test(self) -> Deferred[dict[str, str]]:
+        """Send a test message to each URL. The result has an error or "" by label. Raises :class:`RequestError`."""
+        if self._is_testing:
+            raise RequestError("a test message is being sent; try again in a moment", "conflict")
+        self._read_urls()
+        if self._file_error:
+            raise RequestError(self._file_error)
+        destinations, message = self._destinations, trial_message(self._node.config.name)
+
+        def done(errors: list[str] | Exception) -> None:
+            self._is_testing = False
+            self._on_results({each: [] for each in destinations}, errors)
+
+        running = self._run_in_thread(partial(deliver, [(each.url, message) for each in destinations]))
+        self._is_testing = True
+        running.then(done)
+        return running.map(lambda errors: {x.label: error for x, error in zip(destinations, errors, strict=True)})
+
+    def _on_results(self, batches: Mapping[Destination, list[Alert]], errors: list[str] | Exception) -> None:
+        if isinstance(errors, Exception):
+            raise errors
+        for (destination, alerts), error in zip(batches.items(), errors, strict=True):
+            if error:
+                self._log.write(logging.WARNING, "alert-failed", {"destination": destination.label, "error": error})
+            else:
+                self._log.write(logging.INFO, "alert-sent", {"destination": destination.label})
+                self._is_unsaved = True
+            if outbox := self._outboxes.get(destination.digest):  # a reload may have removed it
+                outbox.on_result(alerts, error, self._clock())
+        self._save()
+
+    def _save(self) -> None:
+        if self._path is None or self._is_saving or not self._is_unsaved:
+            return
+        state = {digest: list(outbox.waiting.values()) for digest, outbox in self._outboxes.items()}
+        state |= {SENT: self._episodes.standing(is_sent=True), UNSENT: self._episodes.standing(is_sent=False)}
+
+        def done(error: Exception | None) -> None:
+            self._is_saving = False
+            self._is_unsaved |= error is not None  # a failing disk is a finding of its own, and must not stop alerts
+
+        running = self._run_in_thread(partial(saved_state.save, self._path, state))
+        self._is_saving, self._is_unsaved = True, False
+        running.then(done)

@@ -1,0 +1,57 @@
+"""``--notify``: where a server sends its alerts. It applies in the first run, and later without a restart."""
+
+from __future__ import annotations
+
+import getpass
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...settings import load, schema
+from ...settings.toml_syntax import decode
+from ..alerts.delivery import deliver
+from ..alerts.destinations import EXAMPLES, MAX_FILE_BYTES, Destination, parse_destinations, read_destinations
+from . import local_file
+from .instance import Instance, write_file
+
+_HEADER = "# Where this server sends alerts, one URL per line. After an edit: ddhcpctl test-alert\n"
+
+
+def wanted_destinations(given: Sequence[str] | None) -> list[Destination] | None:
+    """Validate the flags' URLs without sending anything. Returns None without a flag. Raises :class:`StartError`."""
+    if given is None:
+        return None
+    if [each.lower() for each in given] == ["none"]:
+        return []
+    found = parse_destinations(line for each in given for line in (_read_input() if each == "-" else each).splitlines())
+    if not found:
+        raise StartError(f"--notify got no URL; write {EXAMPLES}")
+    for each, error in zip(found, deliver([(each.url, None) for each in found]), strict=True):
+        if error:
+            raise StartError(f"alert {each.label}: {error}; write {EXAMPLES}")
+    return found
+
+
+def _read_input() -> str:
+    return getpass.getpass("URL for alerts: ") if sys.stdin.isatty() else sys.stdin.read(MAX_FILE_BYTES)
+
+
+def set_destinations(instance: Instance, destinations: Sequence[Destination]) -> None:
+    """Replace the server's URLs, and have a running daemon read them."""
+    named = load(instance.config)[schema.ALERT_URL_FILE]
+    path = Path(named) if named else instance.file("notify")
+    write_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())
+    if not named:
+        text, values = decode(instance.config.read_bytes()), {schema.ALERT_URL_FILE.key: str(path)}
+        write_file(instance.config, local_file.with_values(text, values, str(instance.config)).encode())
+    if instance.status() is not None:
+        instance.daemon.ask("reload")
+
+
+def destination_labels(url_file: str | None) -> list[str]:
+    """Return where alerts go, for the summary."""
+    try:
+        return [each.label for each in read_destinations(url_file)] if url_file else []
+    except StartError:  # the summary's check reports it
+        return []

@@ -1,0 +1,172 @@
+"""Which messages the operator of a pair gets, in virtual time."""
+
+import logging
+
+import pytest
+from test_api import Host
+
+from ddhcp.daemon.alerts import service
+from ddhcp.daemon.alerts.episodes import Episodes
+from ddhcp.daemon.alerts.messages import compose
+from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR
+from ddhcp.daemon.api.health import finding
+from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.settings import parse
+from support.virtual_lan import VirtualLan
+
+PHONE, MAIL = "json://127.0.0.1/phone", "json://127.0.0.1/mail"
+
+
+class Site:
+    """A pair whose servers both send to two destinations, of which those in ``broken`` fail."""
+
+    def __init__(self, directory):
+        self.lan, self.directory = VirtualLan(lease_time_s=900, heartbeat_s=5), directory
+        self.lan.arrive(4)
+        self.hosts, self.broken, self.inbox = {}, set(), {PHONE: [], MAIL: []}
+        self.urls = directory / "urls"
+        self.urls.write_text(f"{PHONE}\n{MAIL}\n")
+        self.urls.chmod(0o600)
+        for number in (0, 1):
+            self._attach(number)
+
+    def _attach(self, number):
+        host = self.hosts[number] = Host(self.lan, number)
+        log, store = EventLog(logging.NullHandler(), logging.INFO), self.directory / f"leases{number}"
+        host.api.alerts = service.Alerts(
+            host.node, host.api.findings, log, None, lambda work: settled(work()), store, lambda: self.lan.now
+        )
+        host.api.alerts.configure(parse(f'alerts.url-file = "{self.urls}"'.encode(), "lan.toml"))
+
+    def deliver(self, jobs):
+        for url, message in jobs:
+            if url not in self.broken:
+                self.inbox[url].append(message)
+        return ["timed out" if url in self.broken else "" for url, _ in jobs]
+
+    def end(self, number, how="kill"):
+        getattr(self.lan, how)(number)
+        del self.hosts[number]
+
+    def start(self, number):
+        self.lan.start(number)
+        self._attach(number)
+
+    def wait(self, seconds):
+        """Let time pass, and return the headings of the new messages on the phone."""
+        before = len(self.inbox[PHONE])
+        for _ in range(seconds // 5):
+            self.lan.run_for(5.001)
+            for host in self.hosts.values():
+                host.uptime_s += 5
+                host.api.alerts.run(self.lan.now)
+        return [each.title.partition(": ")[2].partition(" (")[0] for each in self.inbox[PHONE][before:]]
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    made = Site(tmp_path)
+    monkeypatch.setattr(service, "deliver", made.deliver)
+    return made
+
+
+@pytest.mark.parametrize(("how", "away_s"), [("kill", 60), ("stop", 60), ("kill", 4000)])
+def test_a_lost_partner_yields_one_message_and_its_return_another(site, how, away_s):
+    assert site.wait(60) == []
+    site.end(1, how)
+    assert site.wait(60) == ["Server unreachable"]
+    assert site.wait(away_s) == []
+    assert ("partner-down" in site.lan.phases(0)) == (away_s > 60)
+    site.start(1)
+    assert site.wait(60) == ["Resolved: Server unreachable"]
+    assert site.wait(900) == []
+    assert not any("more)" in each.title for each in site.inbox[PHONE])
+
+
+@pytest.mark.parametrize("how", ["kill", "stop"])
+def test_a_short_restart_sends_nothing(site, how):
+    site.end(1, how)
+    assert site.wait(20) == []
+    site.start(1)
+    assert site.wait(200) == []
+
+
+def test_a_restart_neither_repeats_nor_loses_a_message(site):
+    site.broken = {MAIL}
+    site.end(1)
+    assert site.wait(60) == ["Server unreachable"]
+    site.end(0)
+    site.broken = set()
+    site.start(0)
+    assert site.wait(300) == []
+    assert len(site.inbox[MAIL]) == 1
+    site.start(1)
+    assert site.wait(60) == ["Resolved: Server unreachable"]
+
+
+@pytest.mark.parametrize("content", ["", "[1]", '{"sent": 1}', '{"sent": [["newer", "", "", "", 1.0, false, 0.0]]}'])
+def test_an_unreadable_state_is_ignored(site, content):
+    site.end(0)
+    (site.directory / "leases0.alerts").write_text(content)
+    site.start(0)
+    site.hosts[0].store_error = "full"
+    assert site.wait(150) == ["Leases cannot be stored"]
+
+
+def test_a_failed_delivery_is_shown_and_retried(site):
+    site.broken = {MAIL}
+    site.hosts[0].store_error = "full"
+    assert site.wait(90) == ["Leases cannot be stored", "Alerts not delivered"]
+    assert "URL 2 (json): timed out" in str(site.hosts[0].ask("status")["problems"])
+    site.broken = set()
+    assert site.wait(200) == ["Resolved: Alerts not delivered"]
+    assert site.inbox[MAIL] == site.inbox[PHONE][:1]
+
+
+def test_flapping_is_bounded_and_delays_no_other_finding(site):
+    for error in ["full", None] * 10:
+        site.hosts[0].store_error = error
+        site.wait(50)
+    assert len(site.inbox[PHONE]) == MAX_PER_HOUR
+    assert "keeps changing" in site.inbox[PHONE][-1].body
+    site.end(1)
+    assert site.wait(60) == ["Server unreachable"]
+    assert site.wait(2700) == ["Resolved: Leases cannot be stored"]
+
+
+def test_an_unusable_file_is_reported_and_the_earlier_urls_stay(site):
+    site.urls.write_text("nonsense")
+    with pytest.raises(ValueError, match="URL 1 is no URL"):
+        site.hosts[0].ask("test-alert")
+    assert site.wait(40) == ["Alerts not delivered"]
+    site.urls.write_text(PHONE)
+    assert site.hosts[0].ask("test-alert")["destinations"] == [{"name": "URL 1 (json)", "error": None}]
+    assert site.wait(40) == ["Resolved: Alerts not delivered"]
+
+
+def sent(*phases):
+    """Return what is sent while the findings of each phase are present for 20 seconds."""
+    episodes, looks = Episodes(), [phase for phase in phases for _ in range(4)]
+    return [x for at, found in enumerate(looks) for x in episodes.observe(found, 30, 5.0 * at, 5.0 * at).to_send]
+
+
+def test_a_crash_loop_is_reported_once():
+    assert len(sent(*[[finding("peer-missing", "gone")], []] * 10)) == 1
+
+
+def test_a_warning_that_becomes_failing_is_sent_again_once():
+    warning, failing = ([finding("pool-full", "full", is_failing=each)] for each in (False, True))
+    assert [each.level for each in sent(warning, warning, failing, warning, failing)] == ["warning", "failing"]
+
+
+def test_a_consequence_is_sent_if_it_outlasts_its_cause():
+    both = [finding("peer-missing", "gone"), finding("leases-unreplicated", "alone")]
+    assert [each.text for each in sent(both, both, both[1:], both[1:])] == ["gone", "gone", "alone"]
+
+
+def test_thousands_of_subjects_make_one_short_message():
+    found = [finding("pool-full", "full", subjects=[f"net\n{number}" for number in range(2000)])]
+    message = compose("attic", sent(found, found), ())
+    assert message.title == "ddhcp on attic: No free address (net 0, net 1, net 2, net 3 and 1,996 more)"
+    assert len(message.body) < 200

@@ -1,0 +1,63 @@
+"""Real HTTP and SMTP servers that keep the alerts which they receive."""
+
+from __future__ import annotations
+
+import asyncio
+import email
+import email.policy
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from aiosmtpd.smtp import SMTP
+
+
+class WebServer(ThreadingHTTPServer):
+    """Keeps each posted JSON object, with its "path". Answers 503 under /broken."""
+
+    def __init__(self, host="127.0.0.1", port=0):
+        super().__init__((host, port), _Handler)
+        self.address, self.received = f"{host}:{self.socket.getsockname()[1]}", []
+        threading.Thread(target=self.serve_forever, args=(0.05,)).start()
+
+    def server_bind(self):
+        self.socket.bind(self.server_address)  # without the base class's DNS query
+
+    def close(self):
+        self.shutdown()
+        self.server_close()
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        posted = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        self.server.received.append(posted | {"path": self.path})
+        self.send_response(503 if self.path.startswith("/broken") else 200)
+        self.end_headers()
+
+    def log_message(self, *arguments):
+        pass
+
+
+class MailServer:
+    """Keeps each mail. Refuses those to nobody@example.org."""
+
+    def __init__(self, host="127.0.0.1"):
+        self._loop = loop = asyncio.new_event_loop()
+        self._server = loop.run_until_complete(loop.create_server(lambda: SMTP(self, hostname="mail"), host, 0))
+        self.received = []
+        self.url = f"mailto://{host}:{self._server.sockets[0].getsockname()[1]}?from=ddhcp@example.org"
+        self._thread = threading.Thread(target=loop.run_forever)
+        self._thread.start()
+
+    async def handle_DATA(self, server, session, envelope):
+        if "nobody@example.org" in envelope.rcpt_tos:
+            return "550 no such user"
+        self.received.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+        return "250 OK"
+
+    def close(self):
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self._server.close()
+        self._loop.close()
