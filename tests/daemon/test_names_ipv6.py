@@ -107,6 +107,24 @@ def test_names_follow_the_prefix_and_have_a_local_and_a_global_address() -> None
     assert names.published() == lasting | {new: "laptop.lan", "2001:db8:2::9": "nas.lan"}
 
 
+@pytest.mark.parametrize("servers", [1, 2])
+def test_names_do_not_return_to_a_former_prefix_after_a_restart(servers: int) -> None:
+    lan = FollowingLan(servers)
+    laptop, sleeper = (called(lan, name, kinds=(c.OPT_IA_NA,)) for name in ("laptop", "sleeper"))
+    assert laptop.boot() + sleeper.boot()
+    assert called(lan, "phone").register("2001:db8:1::aa", 86400)
+    assert len(Names(lan, 0).published()) == 3
+    registered = tuple(lan.nodes[0]._components.dhcp6.registrations.by_slot.values())
+    lan.set_prefixes({"2001:db8:2::": (9e9, 9e9)})
+    (new,) = laptop.renew()
+    lan.start(0)
+    lan.feed(0, e.RestoreRegistrations(registered))
+    names = Names(lan, 0)
+    assert names.published() == {new: "laptop.lan"}
+    lan.set_prefixes({"2001:db8:1::": (9e9, 9e9)})
+    assert set(names.published().values()) == {"sleeper.lan", "phone.lan"}
+
+
 def test_a_reserved_name_is_published_for_a_relayed_client_that_only_its_duid_identifies() -> None:
     lan = Lan6(1, policy=Policy(subnets6=(SUBNET,), reservations=(Reservation((OTHER_MAC,), hostname=b"desk"),)))
     relays = [Relay(0, address("2001:db8:1::fe"), address("fe80::77"))]

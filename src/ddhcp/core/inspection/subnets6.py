@@ -8,8 +8,9 @@ from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
 from ..events import ClientLink6
-from ..ipv6.prefix import BITS, Prefix
+from ..ipv6.prefix import ANY_LINK, BITS, Prefix, followed_prefix
 from ..policy import Subnet6
+from ..records import StoredLease
 from ..state.component import Component
 from ..wiring import Components
 from .reach import ReachInspection
@@ -99,6 +100,23 @@ class Subnet6Inspection(Component):
             )  # fmt: skip
             found.append(view)
         return sorted(found, key=lambda view: view.subnet.network.first)
+
+    def is_stranded(self, lease: StoredLease) -> bool:
+        """Return whether a leased or registered address is in a prefix that a followed link no longer has.
+
+        A restart forgets former prefixes, so this asks whether anything still accounts for the address.
+        """
+        policy, dhcp6, address = self._context.config.policy, self._components.dhcp6, lease.binding6.address
+        if not policy.followed6 or dhcp6 is None:
+            return False
+        if policy.slots is not None and (subnet := policy.slots.source_of(address)) is not None:
+            return subnet.is_retired
+        if lease.binding6.is_relayed or self._reach.serving(lease.address):
+            return False
+        known = [followed_prefix(own, ANY_LINK.length) for x in dhcp6.links.links.values() for own, _ in x.addresses]
+        known += [pool.prefix for each in policy.subnets6 for pool in each.prefix_pools]
+        known += [host.prefix6 for host in policy.hosts.special]
+        return not any(prefix is not None and address in prefix for prefix in known)
 
     def interfaces(self) -> list[str]:
         """Return the client interfaces on which DHCPv6 is served."""

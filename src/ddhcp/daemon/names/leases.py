@@ -171,7 +171,7 @@ class LocalLeases:
         )
         if address >= FIRST_SLOT:
             binding = lease.binding6
-            if binding.is_prefix or binding.address < FIRST_IPV6:
+            if binding.is_prefix or binding.address < FIRST_IPV6 or self._node.subnets.ipv6.is_stranded(lease):
                 return None
             address, mac, client_id = binding.address, _mac_of(binding), DUID_PREFIX + binding.duid
         return NamedLease(
