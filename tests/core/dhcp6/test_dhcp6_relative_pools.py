@@ -37,10 +37,10 @@ def test_a_delegation_lasts_as_long_as_the_providers_prefix():
     assert problems(lan) == "[]"
 
 
-@pytest.mark.parametrize("site", [4])
+@pytest.mark.parametrize("site", range(2, 8))
 @pytest.mark.parametrize("dead", [0, 1])
 def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_returns(dead, site):
-    lan = lan_with(2, WHOLE)
+    lan = lan_with(2, replace(WHOLE, length=64))
     routers = [lan.client(kinds=[PD]) for _ in range(3)]
     assert all(router.boot() for router in routers)
     lan.kill(dead)
@@ -52,6 +52,20 @@ def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_r
     lan.run_for(30)
     lan.kill(1 - dead)
     assert [each for router in routers for each in router.rebind()] == held
+
+
+@pytest.mark.parametrize("site", [2, 3, 7])
+def test_a_pool_of_one_block_that_falls_to_the_dead_server_waits_for_the_takeover(site):
+    """Beyond a partition, that server would delegate the same prefixes."""
+    lan = lan_with(2, WHOLE)
+    router = lan.client(kinds=[PD])
+    old = router.boot()
+    lan.kill(1)
+    lan.set_prefixes({f"2001:db8:{site}::": FOREVER})
+    assert (router.rebind(), withdrawn(router.reply)) == ([], old)
+    lan.declare_down(1, at=0)
+    lan.run_for(lan.nodes[0].config.lead_time_s + 120)
+    assert router.boot()[0].startswith(f"2001:db8:{site}:")
 
 
 def test_an_address_of_length_60_gives_its_64_and_leaves_the_rest_to_routers():
