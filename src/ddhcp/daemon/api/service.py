@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from shlex import quote
 
 from ...console.durations import duration
 from ...core import Node, dotted
@@ -84,8 +85,8 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
         if any(peer.is_running for peer in silent):  # it still leases, so it must not be declared down
             return f"{cause} without {listed(names)}. Repair the server link"
         return (
-            f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {names[0]}` if it is off "
-            "and will stay off"
+            f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {quote(names[0])}` if it "
+            "is off and will stay off"
         )
     if left_s := wait_s(redundancy):
         return (
