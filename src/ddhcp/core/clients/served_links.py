@@ -108,6 +108,14 @@ class ServedLinks(Component):
         }
         unnumbered = [x.name for x in self._policies.links.values() if all(n >= UNNUMBERED for _, n in x.addresses)]
         self._conflicts.set_links(links, frozenset(unnumbered))
+        self._demand.floating = {x for x, names in links.items() if all(self._is_only_router(y, x) for y in names)}
+
+    def _is_only_router(self, name: str, scope: ScopeNumber) -> bool:
+        """Return whether a link's only addresses in a scope's subnet are those that its clients use as routers."""
+        link, network = self._policies.links[name], self._leases.plan.network_of(scope)
+        own = {address for address, _ in link.addresses if address in network}
+        routers = addresses_in(self._policies.subnet_options(link, scope).get(c.OPT_ROUTER, b""))
+        return bool(own) and own.issubset(routers)
 
     def _follow_networks(self) -> None:
         networks = self._networks()

@@ -18,7 +18,7 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
-from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_WIDEN
+from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_STAND_BY, CAN_WIDEN, WANTS_STANDBY
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
@@ -37,6 +37,7 @@ CAPABILITIES: Final = (
     | CAN_IDENTIFY
     | CAN_INHERIT_SHARE
     | CAN_WIDEN
+    | CAN_STAND_BY
 )
 
 
@@ -139,6 +140,16 @@ def plan_differs(peer: Peer) -> bool:
 def takes_handovers(peer: Peer) -> bool:
     """Return whether a partner, heard or stored, follows the rules for clean stops and for ranks in beacons."""
     return bool(peer.capabilities & CAN_INHERIT_SHARE)
+
+
+def stands_by(peer: Peer) -> bool:
+    """Return whether a peer is a partner that keeps free addresses of a subnet in which it has no address yet."""
+    return bool(peer.partner_address) and peer.can(CAN_STAND_BY)
+
+
+def wants_standby(peer: Peer) -> bool:
+    """Return whether a peer is a partner whose address in a subnet may move to this node."""
+    return bool(peer.partner_address) and peer.can(WANTS_STANDBY)
 
 
 def has_wide_slots(peer: Peer) -> bool:

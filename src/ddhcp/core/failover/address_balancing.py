@@ -5,11 +5,13 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..bindings.record_publisher import Publisher
+from ..compat.capabilities import stands_by, wants_standby
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
 from ..ownership.block_claiming import BlockClaimer
+from ..pool import FIRST_SLOT
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import SELF
@@ -67,9 +69,20 @@ class AddressBalancer(Component):
             # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
             served = self._context.ever_served if peer.partner_address else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
-                here, there = address in served, peer.serves(address)
+                here, there = address in served or self._stands_by_for(peer, address), peer.serves(address)
                 if there > here or (collects and there == here):
                     self._publisher.transfer(address, peer.address, now)
+
+    def _stands_by_for(self, peer: Peer, address: Address) -> bool:
+        """Return whether this node keeps what a partner has passed to it, in case the router's address moves here."""
+        return wants_standby(peer) and self._leases.plan.is_dynamic(address) and address < FIRST_SLOT
+
+    def _gets_share(self, peer: Peer, scope: ScopeNumber) -> bool:
+        """Return whether a partner serves a scope, or may do so once this node has failed."""
+        address = self._leases.plan.address_in(scope)
+        if peer.serves(address):
+            return True
+        return scope in self._demand.floating and stands_by(peer) and peer.knows(address) and not peer.differences
 
     def _can_allocate(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         return self._takeover.allocates_from(replicas, peer.address) <= now
@@ -97,7 +110,7 @@ class AddressBalancer(Component):
     def hand_over(self, partners: list[Peer], now: float) -> None:
         """Pass most free addresses to the partners before a stop. The rest are for a return without them."""
         for scope in self._leases.plan.scope_numbers:
-            heirs = [peer for peer in partners if peer.serves(self._leases.plan.address_in(scope))]
+            heirs = [peer for peer in partners if self._gets_share(peer, scope)]
             free = self._leases.free_in_scope(scope)
             surplus = max(0, free - max(KEPT_AT_LEAST, math.ceil(free / KEPT_SHARE)))
             for position, peer in enumerate(heirs):  # the last ones get the remainder
@@ -117,7 +130,7 @@ class AddressBalancer(Component):
             ours = leases.free_in_scope(scope) + shares.get(self._context.address, 0)
             theirs = leases.free_at(scope, peer.address) + shares.get(peer.address, 0)
             count = min((ours - theirs) // 2, PLENTY - theirs)
-            if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(scope)):
+            if count <= 0 or theirs >= FAIR * ours or not self._gets_share(peer, scope):
                 continue
             # Its own clients would wait for the claim of its other blocks if this node passed on its spare addresses.
             at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))

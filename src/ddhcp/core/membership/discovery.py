@@ -19,6 +19,7 @@ from ...swarm import (
     VERSION,
     Hello,
 )
+from ...swarm.constants import WANTS_STANDBY
 from ..compat.capabilities import CAPABILITIES
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
 from ..identity.peer import HELLO_ATTEMPTS, Peer
@@ -50,8 +51,9 @@ class PeerDiscovery(Component):
     def _hello(self, *, wants_answer: bool) -> Hello:
         """Build a HELLO message that describes this node."""
         context = self._context
+        capabilities = CAPABILITIES | (WANTS_STANDBY if self._demand.floating else 0)
         return Hello(
-            wants_answer, CAPABILITIES, context.incarnation, context.config.software, plan=self._leases.plan.digest,
+            wants_answer, capabilities, context.incarnation, context.config.software, plan=self._leases.plan.digest,
             served=context.served, name=context.config.name, subnets=context.subnets_digest,
         )  # fmt: skip
 

@@ -54,15 +54,17 @@ class Demand:
 
     ``total``: in all scopes. ``at_home``: in scope 0, outside the subnets. ``is_at_home``: whether this node's own
     links serve that scope. ``full``: scopes that had too few free blocks when some were last needed.
+    ``floating``: scopes in which this node has only the router's address, which may move to a partner (VRRP).
     """
 
-    __slots__ = ("_by_scope", "at_home", "full", "is_at_home", "total")
+    __slots__ = ("_by_scope", "at_home", "floating", "full", "is_at_home", "total")
 
     def __init__(self) -> None:
         self._by_scope: dict[ScopeNumber, int] = {}
         self.total = self.at_home = 0
         self.is_at_home = True
         self.full: set[ScopeNumber] = set()
+        self.floating: set[ScopeNumber] = set()
 
     def change(self, scope: ScopeNumber, change: int) -> None:
         """Adjust the number of waiting clients of a scope."""
