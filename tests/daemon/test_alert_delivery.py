@@ -21,6 +21,7 @@ def test_each_destination_gets_the_message_or_has_its_own_error():
         expected = {
             f"{mail.url}&to=admin@example.org": "",
             f"http://{web.address}/hook?key=SECRET": "",
+            f"http://{web.address}/plain": "",
             f"ntfy://{web.address}/alarms?mode=private": "",
             f"{mail.url}&to=nobody@example.org": "SMTP status 550",
             f"{mail.url}&to=admin@example.org&mode=starttls": "the server does not offer TLS on this port",

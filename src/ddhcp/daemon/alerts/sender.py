@@ -45,7 +45,7 @@ def _service(url: str) -> Any:
         parts = urlsplit(url)
         query = "&".join(f"-{each}" for each in parts.query.split("&") if each)  # "-" passes a parameter on
         return apprise.Apprise.instantiate(
-            f"{parts.scheme.replace('http', 'json')}://{parts.netloc}{parts.path}?{query}"
+            parts._replace(scheme=parts.scheme.replace("http", "json"), query=query).geturl()
         )
     except (ValueError, TypeError):
         return None
