@@ -32,6 +32,7 @@ from ddhcp.testbed.main import build_parser as testbed_parser
 def daemon_parser() -> argparse.ArgumentParser:
     """Return the daemon's parser with the set-up commands, which the daemon itself loads only when they are used."""
     parser = cli.build_parser()
+    parser.usage = None  # the synopsis of a man page lists all flags
     add_commands(parser)
     return parser
 

@@ -36,3 +36,9 @@ def test_help_fits_a_terminal(build: Callable[[], argparse.ArgumentParser], monk
         text = parser.format_help()
         assert [line for line in text.splitlines() if len(line) > COLUMNS] == []
         assert "``" not in text
+
+
+def test_the_daemons_help_opens_with_the_classic_flags_and_the_set_up_commands() -> None:
+    opening = " ".join(" ".join(daemon().format_help().splitlines()[:4]).split())
+    assert opening.startswith("usage: ddhcp [-h] [-d|-D] [-L] [-c CLT-IFACE] [-i SRV-IFACE] [-t TENTATIVE-TIMEOUT]")
+    assert opening.index("ddhcp init") < opening.index("ddhcp join")

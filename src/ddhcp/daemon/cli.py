@@ -21,12 +21,18 @@ from ..store.location import SYSTEM_STORES, find_store
 SETUP_COMMANDS = ("init", "join")
 _LEVELS = ("warning", "info", "debug")
 
+_USAGE = """\
+ddhcp [-h] [-d|-D] [-L] [-c CLT-IFACE] [-i SRV-IFACE]
+             [-t TENTATIVE-TIMEOUT] [OPTION ...]
+       ddhcp init               set up the first server, with a dashboard
+       ddhcp join SERVER TOKEN  set up a further server; init prints this line"""
+
 _DESCRIPTION = (
     "A highly available, distributed DHCPv4 and DHCPv6 server. Servers share the\n"
     "address pool and replicate leases over the server interface, so a client keeps\n"
     "its address when its server fails or when it roams to another one.\n\n"
-    "To set up a service with a key and a dashboard, run `ddhcp init` on the first\n"
-    "server. It prints the `ddhcp join` command for the others. Both take --help."
+    "Most networks need only `ddhcp init` and `ddhcp join`; both take --help. The\n"
+    "options below run a server by hand."
 )
 
 _EXAMPLES = (
@@ -158,7 +164,7 @@ def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
 def build_parser() -> argparse.ArgumentParser:
     """The parser of the daemon's command line."""
     parser = Parser(
-        prog="ddhcp", description=_DESCRIPTION, epilog=_EXAMPLES, add_help=False, allow_abbrev=False,
+        prog="ddhcp", usage=_USAGE, description=_DESCRIPTION, epilog=_EXAMPLES, add_help=False, allow_abbrev=False,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )  # fmt: skip
     groups = {}
