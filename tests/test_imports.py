@@ -185,7 +185,9 @@ def import_cycles(package: str) -> list[str]:
     return [name for name in files if name in reachable_from(name)]
 
 
-@pytest.mark.parametrize("package", ["ddhcp.core", "ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"])
+@pytest.mark.parametrize(
+    "package", ["ddhcp.core", "ddhcp.ctl", "ddhcp.daemon", "ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"]
+)
 def test_there_are_no_import_cycles(package: str) -> None:
     assert import_cycles(package) == []
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from . import client_commands, config_commands, key_commands
 from .commands import Handler
+from .daemon_client import Daemon, Object
 
 AddCommand = Callable[[str, Handler | None, str, str], argparse.ArgumentParser]  # name, handler, summary, examples
 CLIENT_HELP = "a client's name, MAC address, DUID, IP address or prefix"
@@ -105,7 +106,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     apply.add_argument(
         "--prune", action="store_true", help="remove subnets and reserved or denied devices even if the file lists none"
     )
-    edit = action("edit", config_commands.edit, "change it in $EDITOR, and see the difference first")
+    edit = action("edit", _edit, "change it in $EDITOR, and see the difference first")
     merge = action("merge", config_commands.merge, "add a file's settings, and remove nothing")
     merge.add_argument("file", metavar="FILE", help="a part of a configuration; - for standard input")
     remove = action("remove", config_commands.remove, "remove subnets or classes")
@@ -144,3 +145,9 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
         default=key_commands.DEFAULT_PATH,
         help="file to create (default %(default)s)",
     )
+
+
+def _edit(daemon: Daemon, options: argparse.Namespace) -> Object:
+    from .config_editor import edit_in_editor  # on demand: its imports would slow every other command
+
+    return edit_in_editor(daemon, options)

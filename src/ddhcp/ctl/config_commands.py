@@ -114,13 +114,6 @@ def merge(daemon: Daemon, options: argparse.Namespace) -> Object:
     return _confirmed_change(daemon, options, "config-merge", **_upload(options))
 
 
-def edit(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Change the DHCP policy of all nodes in an editor."""
-    from .config_editor import edit_in_editor
-
-    return edit_in_editor(daemon, options)
-
-
 def remove(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Remove subnets or classes on all nodes."""
     keys = [f"{options.kind} {each}" for each in options.items]
