@@ -58,3 +58,13 @@ def duration(seconds: float | None) -> str:
 def date_and_time(at: float) -> str:
     """Format a Unix time as date and time."""
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
+
+
+def is_endless(left_s: float) -> bool:
+    """Return whether the time left is that of an infinite lease, which a peer reports as one of 2**31 s."""
+    return left_s > 1 << 30
+
+
+def expiry(left_s: float) -> str:
+    """Format the time until a lease expires."""
+    return "never" if is_endless(left_s) else duration(left_s)

@@ -25,6 +25,7 @@ Label = Annotated[str | None, "The operator's label of the device; free text"]
 NodeId = Annotated[str, "Node ID; zeros if unknown", Keywords(pattern="^[0-9a-f]{16}$")]
 NodeName = Annotated[str | None, "Node name"]
 NodeAddress = Annotated[str | None, "The node's address on the server link"]
+ClientAddress = Annotated[Ipv4 | None, "Where the node serves clients; known of this node and of its partners"]
 ReachedAt = Annotated[str | None, "Where messages to the peer are sent now"]
 Instance = Annotated[str, "Changes at each start of the daemon, when event numbers restart too"]
 Wait = Annotated[Count, "Time for which this node avoids free addresses on which unknown leases may run"]
@@ -115,6 +116,7 @@ class ReplicaPeer(NamedNode):
     partner: Annotated[bool, "Whether the peer serves the same clients"]
     on_client_link: Annotated[bool, "Whether the peer is reachable only on the client network"]
     reached_at: ReachedAt
+    client_address: ClientAddress
     phase: Annotated[
         str, "Failover state", one_of("normal", "interrupted", "stopped", "partner-down", "unconfirmed", "recovering")
     ]
@@ -190,6 +192,7 @@ class Status(NamedNode, KeyAndConfig):
     started_at: UnixTime
     uptime_s: Count
     node_id: NodeId
+    client_address: ClientAddress
     health: Health
     problems: list[Problem]
     learning: bool

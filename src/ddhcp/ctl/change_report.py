@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from .daemon_client import Object
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 MAX_CHANGES = 40  # printed after a change; --dry-run prints all that the daemon lists
 _MAX_NAMES = 12
@@ -107,7 +111,7 @@ def _names(nodes: Sequence[Object]) -> str:
     return names + (f" and {len(nodes) - _MAX_NAMES} more" if len(nodes) > _MAX_NAMES else "")
 
 
-def summary(config: Object) -> str:
+def summary(config: replies.ConfigState) -> str:
     """Describe the state of the shared configuration (status field ``config``) in one line."""
     from .formatting import date_and_time
 

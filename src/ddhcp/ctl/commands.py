@@ -47,6 +47,7 @@ Handler = Callable[[Daemon, argparse.Namespace], Object | None]
 POLL_INTERVAL_S = 0.5  # polling interval
 DEFAULT_ROWS = 1000  # default of --limit
 MAP_CELLS = 1024
+STATUS_SUBNETS = 8  # the status only counts more subnets than these
 EXIT_FAILURE = 2
 
 
@@ -74,13 +75,14 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
     from . import views
 
     try:
-        found = daemon.ask("status")
+        found = daemon.status()
     except UnsupportedByClassic:
-        found = daemon.classic_blocks()
-        show(options, lambda: views.classic_status(found))
-        return found
-    show(options, lambda: views.status(found))
-    return found
+        table = daemon.classic_blocks()
+        show(options, lambda: views.classic_status(table))
+        return table
+    has_few = "addresses" in found and found["addresses"]["subnets"] <= STATUS_SUBNETS
+    show(options, lambda: views.status(found, daemon.ask("subnets")["subnets"] if has_few else ()))
+    return dict(found)
 
 
 def check(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -97,7 +99,7 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     from . import views
 
     try:
-        status = daemon.ask("status")
+        status = daemon.status()
         if views.is_ipv6_only(status) and not options.json:
             print("This node has no IPv4 subnet. `ddhcpctl subnets` shows the use of its IPv6 pools.")
             return None

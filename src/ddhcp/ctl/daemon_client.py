@@ -6,12 +6,15 @@ import json
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.client_search import FIRST_CURSORS
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 Object = dict[str, Any]
 MAX_PAGE_SIZE = 1000  # the daemon's maximum page size
@@ -55,6 +58,10 @@ class Daemon:
         if not isinstance(value, dict):
             raise CtlError(f"the daemon at {self.path} sent a reply that is not a JSON object")
         return value
+
+    def status(self) -> replies.Status:
+        """Fetch the node's status."""
+        return cast("replies.Status", self.ask("status"))
 
     def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
         """Yield up to ``limit`` rows of a paginated list from the daemon."""

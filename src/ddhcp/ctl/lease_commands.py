@@ -5,11 +5,14 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..control_protocol.client_search import FIRST_CURSORS, Ranking, is_in_order, less_complete, matcher, with_vendor
 from .daemon_client import STREAMING_PAGE_SIZE, Daemon, UnsupportedByClassic
 from .streaming import show_rows
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 Object = dict[str, Any]
 
@@ -108,7 +111,7 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     if options.json:
         return {"leases": list(rows), "leases6": rows6}
 
-    def table(few: Sequence[Object]) -> None:
+    def table(few: Sequence[replies.Lease]) -> None:
         if few or not rows6:
             show(options, lambda: views.leases(few, bool(options.search or options.state)))
 

@@ -6,30 +6,32 @@ import json
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from typing import Any
+from typing import Any, TypeVar, cast
 
 Object = dict[str, Any]
+Row = TypeVar("Row")
 
 TABLE_ROWS = 1000  # longer lists use fixed column widths
 
 
 def show_rows(
     rows: Iterator[Object],
-    table: Callable[[Sequence[Object]], None],
+    table: Callable[[Sequence[Row]], None],
     columns: Sequence[tuple[str, int]],
-    cells: Callable[[Object], Sequence[str]],
+    cells: Callable[[Row], Sequence[str]],
 ) -> int:
     """Print a list of leases or address blocks, and return the number of rows.
 
     Short lists go to ``table``. Long ones are streamed as ``cells``, under the headings and widths in ``columns``.
     """
-    found = list(islice(rows, TABLE_ROWS + 1))
+    typed = cast("Iterator[Row]", rows)  # as the command declares them
+    found = list(islice(typed, TABLE_ROWS + 1))
     if len(found) <= TABLE_ROWS:
         table(found)
         return len(found)
     _print_line([name for name, _ in columns], columns)
     count = 0
-    for row in chain(found, rows):
+    for row in chain(found, typed):
         _print_line(cells(row), columns)
         count += 1
     return count

@@ -12,7 +12,7 @@ import tty
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from rich.console import Group, RenderableType
 from rich.live import Live
@@ -24,6 +24,9 @@ from .connection import CtlError
 from .daemon_client import Daemon, UnsupportedByClassic
 from .formatting import console, count, duration, safe, table, text
 from .pool_map import PoolMap
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 Object = dict[str, Any]
 MAP_CELLS = 256  # four rows of the map
@@ -42,7 +45,7 @@ class Snapshot:
     """The daemon's status, pool map, peers and events for one refresh of ``ddhcpctl top``."""
 
     at: float
-    status: Object
+    status: replies.Status
     map: Object
     peers: list[Object] = field(default_factory=list)
     events: list[Object] = field(default_factory=list)
@@ -52,7 +55,7 @@ def take_snapshot(daemon: Daemon) -> Snapshot:
     """Fetch everything that one screen of ``ddhcpctl top`` shows."""
     return Snapshot(
         at=time.monotonic(),
-        status=daemon.ask("status"),
+        status=daemon.status(),
         map=daemon.map(MAP_CELLS),
         peers=daemon.ask("peers", limit=PEERS)["peers"],
         events=daemon.ask("events", limit=EVENTS)["events"],
@@ -80,7 +83,7 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     return Group(*parts)
 
 
-def _header(status: Object) -> Text:
+def _header(status: replies.Status) -> Text:
     line = Text("ddhcp ", "bold")
     who = safe(status.get("name") or status["node_id"])
     pool = "IPv6 only" if views.is_ipv6_only(status) else status["pool"]["network"]
@@ -92,23 +95,24 @@ def _header(status: Object) -> Text:
     return line
 
 
-def _gauges(status: Object) -> RenderableType:
+def _gauges(status: replies.Status) -> RenderableType:
     pool, blocks = status["pool"], status["blocks"]
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
-    families = {"IPv6": status["ipv6"]["leases"]} if status.get("ipv6") else {}
+    leased4, leased6 = views.leased(status)
+    families = {"IPv6": (leased6, ipv6["leases"])} if (ipv6 := status.get("ipv6")) else {}
     if not views.is_ipv6_only(status):
-        families = {"leases": status["leases"]} | families
+        families = {"leases": (leased4, status["leases"])} | families
         result.add_row(
             text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
             text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
         )  # fmt: skip
-    for name, leases in families.items():
-        used = leases["leased"] + leases["offered"]
+    for name, (leased, leases) in families.items():
+        used = leased + leases["offered"]
         result.add_row(
             text(name, "dim"), _bar(used, used + leases["free"], used),
-            text(f"{count(leases['leased'])} leased, {count(leases['free'])} free, {count(leases['waiting'])} waiting"),
+            text(f"{count(leased)} leased, {count(leases['free'])} free, {count(leases['waiting'])} waiting"),
         )  # fmt: skip
     return result
 

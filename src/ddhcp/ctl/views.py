@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from ..console.durations import expiry
 from .change_report import summary
 from .formatting import (
     Group,
@@ -24,7 +25,11 @@ from .formatting import (
 )
 from .pool_map import PoolMap
 
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
 Object = dict[str, Any]
+Rows = Iterator[tuple[str, str]]  # of the status: a name and its text
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
 REDUNDANCY_STYLES = {"redundant": "green", "single": "yellow", "none": "red"}
@@ -43,93 +48,124 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
     return result
 
 
-def status(found: Object) -> RenderableType:
-    """Render the node's status."""
-    blocks, leases, peers = found["blocks"], found["leases"], found["peers"]
-    state = "stopping" if found["stopping"] else _startup_state(found) or "serving"
-    clients = ", ".join(map(safe, found["client_interfaces"])) or "none"
-    others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
-    unclear = f", {others} unidentified" if others > 0 else ""
-    waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
-    rows: list[tuple[str, RenderableType]] = [
-        ("health", Text(found["health"], HEALTH_STYLES.get(found["health"], ""))),
-        ("node", text(" ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"])))))),
-        ("state", text(f"{state}, up {duration(found['uptime_s'])}, ddhcp {_software(found)}")),
-        ("links", text(f"server {safe(found['server_interface'])} ({found['server_link']}), clients {clients}")),
-        ("store", text(found["store"])),
-        ("pool", text(_pool(found))),
-        (
-            "blocks",
-            text(f"{count(blocks['ours'])} ours, {count(blocks['claimed'])} of others, {count(blocks['free'])} free"),
-        ),
-        (
-            "leases",
-            text(
-                f"{count(leases['leased'])} leased, {count(leases['offered'])} offered, "
-                f"{count(leases['free'])} free on this node, {waiting} waiting"
-            ),
-        ),
-        ("peers", text(f"{peers['known']} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}")),
-        ("claims", text(f"valid for at least another {duration(found['promise_margin_s'])}")),
-    ]
-    if found["promise_margin_s"] is None:
-        rows.pop()
-    if found.get("ipv6"):
-        from . import views6
-
-        ipv4_only = ("pool", "blocks", "leases") if is_ipv6_only(found) else ()
-        at = [name for name, _ in rows].index("peers")
-        rows[:at] = [*(row for row in rows[:at] if row[0] not in ipv4_only), *views6.status(found["ipv6"])]
-    if "redundancy" in found:
-        rows += _redundancy(found["redundancy"])
-    if states := _subnet_states(found.get("subnet_redundancy", {})):
-        rows.append(("subnets", text(states)))
-    if registry := found.get("registry"):
-        state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
-        rows.append(("registry", text(f"{state}; registration valid for {duration(registry['left_s'])}")))
-    if "config" in found:
-        key = found["key"]
-        rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
-        rows.append(("config", text(summary(found["config"]))))
-    return Group(pairs(rows), *problem_lines(found["problems"]))
-
-
-def _subnet_states(counts: Object) -> str:
-    return ", ".join(
-        f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts.items() if number
+def status(found: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
+    """Render the node's status: servers, subnets and leases first, and the protocol's details last."""
+    health = Text(found["health"], HEALTH_STYLES.get(found["health"], ""))
+    rows = [*_server_rows(found), *_subnet_rows(found, subnets), *_lease_rows(found), ("", ""), *_detail_rows(found)]
+    return Group(
+        pairs([("health", health), *((name, text(value)) for name, value in rows)]), *problem_lines(found["problems"])
     )
 
 
-def is_ipv6_only(status: Object) -> bool:
+def _server_rows(found: replies.Status) -> Rows:
+    if called := " at ".join(filter(None, (found.get("name"), found.get("client_address")))):
+        yield "server", called
+    state = "stopping" if found["stopping"] else _startup_state(found) or "serving"
+    yield "state", f"{state}, up {duration(found['uptime_s'])}, ddhcp {_software(found)}"
+    for peer in _replica_peers(found):
+        if peer["partner"] or peer["state"] != "up":
+            yield from _partner_rows(peer)
+
+
+def _replica_peers(found: replies.Status) -> list[replies.ReplicaPeer]:
+    return found["redundancy"]["peers"] if "redundancy" in found else []
+
+
+def _partner_rows(peer: replies.ReplicaPeer) -> Rows:
+    address = peer.get("client_address") or peer.get("reached_at", peer["address"])
+    label = " at ".join(filter(None, (peer["name"], address)))
+    silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
+    is_unreached = peer["state"] == "up" and peer.get("phase") == "unconfirmed"
+    state = "not reached yet" if is_unreached else peer["state"]
+    yield "partner" if peer["partner"] else "missing", f"{label}: {state}{silence}"
+    if peer.get("phase", "normal") != "normal":
+        ends = f" {peer['at_end']} in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
+        yield "", f"{peer['phase']}: {peer['meaning']}{ends}"
+
+
+def _subnet_rows(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
+    counts = found.get("subnet_redundancy", {}).items()
+    states = ", ".join(f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts if number)
+    lines = [
+        f"{_subnet_name(x['network'], x['name'])}: {count(x['used'])} used, {count(x['free'])} free" for x in subnets
+    ]
+    for number, line in enumerate(filter(None, (states, *lines))):
+        yield "" if number else "subnets", line
+
+
+def _subnet_name(network: str, name: str | None) -> str:
+    return network if name in (None, "", network) else f"{network} {name}"
+
+
+def leased(found: replies.Status) -> tuple[int, int]:
+    """Return the numbers of IPv4 and DHCPv6 leases that a node answers for.
+
+    Partners lease from each other's blocks, so there the leases in a node's own blocks say nothing about its clients.
+    """
+    if any(peer["partner"] for peer in _replica_peers(found)):
+        return found["redundancy"]["leases"], found["redundancy"].get("leases6", 0)
+    ipv6 = found.get("ipv6")
+    return found["leases"]["leased"], ipv6["leases"]["leased"] if ipv6 else 0
+
+
+def _lease_rows(found: replies.Status) -> Rows:
+    leases, (leased4, leased6) = found["leases"], leased(found)
+    if not is_ipv6_only(found):
+        waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
+        here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this node, {waiting} waiting"
+        yield "pool", _pool(found)
+        yield "leases", f"{count(leased4)} leased, {here}"
+    if ipv6 := found.get("ipv6"):
+        from . import views6
+
+        yield from views6.status(ipv6, leased6)
+    if redundancy := found.get("redundancy"):
+        yield "replicas", _replicas(redundancy)
+        if redundancy["lease_cap_s"]:
+            yield "lease cap", f"{duration(redundancy['lease_cap_s'])} while classic or older nodes are present"
+
+
+def _replicas(found: replies.Redundancy) -> str:
+    if not found["peers"]:
+        return "none on other nodes"
+    leases, lacking = found["leases"] + found.get("leases6", 0), found["unreplicated"] + found.get("unreplicated6", 0)
+    stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
+    if lacking and any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
+        return f"{stored}, {count(lacking)} on fewer servers than intended"
+    return f"{stored}, {count(lacking)} {'lacks' if lacking == 1 else 'lack'} a replica"
+
+
+def _detail_rows(found: replies.Status) -> Rows:
+    if "config" in found:
+        key = found["key"]
+        yield "config", summary(found["config"])
+        yield "key", f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated"
+    yield "store", found["store"]
+    clients = ", ".join(found["client_interfaces"]) or "none"
+    yield "links", f"server {found['server_interface']} ({found['server_link']}), clients {clients}"
+    yield "node", " ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"]))))
+    peers, blocks = found["peers"], found["blocks"]
+    others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
+    unclear = f", {others} unidentified" if others > 0 else ""
+    yield "peers", f"{peers['known']} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}"
+    if registry := found.get("registry"):
+        state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
+        yield "registry", f"{state}; registration valid for {duration(registry['left_s'])}"
+    if not is_ipv6_only(found):
+        yield (
+            "blocks",
+            f"{count(blocks['ours'])} ours, {count(blocks['claimed'])} of others, {count(blocks['free'])} free",
+        )
+    if found["promise_margin_s"] is not None:
+        yield "claims", f"valid for at least another {duration(found['promise_margin_s'])}"
+
+
+def is_ipv6_only(status: replies.Status) -> bool:
     """Return whether a node has only IPv6 subnets, so that its IPv4 pool is a placeholder."""
     return bool(status.get("ipv6")) and not status["addresses"]["subnets"]
 
 
-def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
-    """Return the status rows on replication: the totals, partners and missing peers."""
-    found = found | {name: found[name] + found.get(f"{name}6", 0) for name in ("leases", "unreplicated")}
-    stored = "1 lease" if found["leases"] == 1 else f"{count(found['leases'])} leases"
-    lacking = "1 lacks" if found["unreplicated"] == 1 else f"{count(found['unreplicated'])} lack"
-    totals = f"{stored} stored, {lacking} a replica"
-    if found["unreplicated"] and any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
-        totals = f"{stored} stored, {count(found['unreplicated'])} on fewer servers than intended"
-    rows: list[tuple[str, RenderableType]] = [("replicas", text(totals if found["peers"] else "none on other nodes"))]
-    for peer in found["peers"]:
-        if peer["partner"] or peer["state"] != "up":
-            silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
-            label = " at ".join(filter(None, (peer["name"], peer.get("reached_at", peer["address"]))))
-            is_unreached = peer["state"] == "up" and peer.get("phase") == "unconfirmed"
-            state = "not reached yet" if is_unreached else peer["state"]
-            rows.append(("partner" if peer["partner"] else "missing", text(f"{label}: {state}{silence}")))
-            if peer.get("phase", "normal") != "normal":
-                ends = f" {peer['at_end']} in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
-                rows.append(("", text(f"{peer['phase']}: {peer['meaning']}{ends}")))
-    if found["lease_cap_s"]:
-        rows.append(("lease cap", text(f"{duration(found['lease_cap_s'])} while classic or older nodes are present")))
-    return rows
-
-
-def _startup_state(found: Object) -> str:
+def _startup_state(found: replies.Status) -> str:
     """Describe what the node waits for before it can serve clients; empty if nothing."""
     waits = found.get("waits")
     if not waits:
@@ -138,12 +174,12 @@ def _startup_state(found: Object) -> str:
     return f"{what}, for another {duration(math.ceil(waits['seconds']))}"
 
 
-def _software(found: Object) -> str:
+def _software(found: replies.Status) -> str:
     """Format the daemon's version and build type."""
-    return ", ".join(safe(found[name]) for name in ("version", "build") if name in found)
+    return ", ".join(filter(None, (found.get("version"), found.get("build"))))
 
 
-def problem_lines(problems: Iterable[Object]) -> list[RenderableType]:
+def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
     """Render one line per health problem."""
     lines: list[RenderableType] = []
     for problem in problems:
@@ -203,11 +239,14 @@ def _owner(node_id: str) -> str:
     return node_id if node_id.strip("0") else "-"
 
 
-def leases(rows: Sequence[Object], is_search: bool) -> RenderableType:
+def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     """Render leases as a table."""
     if not rows:
-        return Text("No lease matches." if is_search else "This node has no leases.", "dim")
-    result = table("address", "MAC address", "state", "expires", "node", "name", right=("expires",))
+        return Text(
+            "No lease matches." if is_search else "This node has no leases in its blocks. Leave out --here to see all.",
+            "dim",
+        )
+    result = table("address", "MAC address", "state", "expires", "server", "name", right=("expires",))
     for row in rows:
         address, mac, state, left, where, name = lease_cells(row)
         state_style, where_style = STATE_STYLES.get(state, "dim"), "dim" if where == HERE else ""
@@ -217,12 +256,12 @@ def leases(rows: Sequence[Object], is_search: bool) -> RenderableType:
 
 _MAX_LISTED = 8  # items listed per line
 HERE = "here"
-LEASE_COLUMNS = (("address", 15), ("MAC address", 17), ("state", 8), ("expires", 7), ("node", 24), ("name", 0))
+LEASE_COLUMNS = (("address", 15), ("MAC address", 17), ("state", 8), ("expires", 7), ("server", 24), ("name", 0))
 
 
-def lease_cells(row: Object) -> tuple[str, ...]:
+def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     """Format a lease's table cells, including the node that last renewed or granted it."""
-    left = duration(row["expires_in_s"] if row["state"] in ("leased", "offered", "kept", "declined") else None)
+    left = expiry(row["expires_in_s"]) if row["state"] in ("leased", "offered", "kept", "declined") else None
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
     return tuple(
         map(safe, (row["address"], row["mac"], row["state"], left, where, _called(row.get("label"), row["hostname"])))
@@ -230,32 +269,39 @@ def lease_cells(row: Object) -> tuple[str, ...]:
 
 
 CLIENT_COLUMNS = (
-    ("address", 15), ("name", 16), ("vendor", 13), ("node", 12), ("connected", 9), ("seen", 7),
-    ("MAC address", 0),
-)  # fmt: skip
+    ("address", 15),
+    ("name", 16),
+    ("vendor", 13),
+    ("server", 12),
+    ("expires", 8),
+    ("seen", 7),
+    ("MAC address", 17),
+    ("connected", 0),
+)
 VENDOR_CHARACTERS = 12  # width of the vendor column
-_WIDE = 100  # terminal width from which MAC addresses are shown
+_WIDTHS = (100, 115)  # terminal widths from which each of the last columns is shown
 
 
-def clients(rows: Sequence[Object], is_search: bool) -> RenderableType:
+def clients(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     """Render the clients of all nodes as a table."""
     if not rows:
         return Text("No client matches." if is_search else "No node has a lease.", "dim")
     names = [name for name, _ in CLIENT_COLUMNS]
-    is_wide = console().width >= _WIDE
-    result = table(*(names if is_wide else names[:-1]), right=("connected", "seen"))
+    shown = len(names) - sum(console().width < width for width in _WIDTHS)
+    result = table(*names[:shown], right=("expires", "seen", "connected"))
     for row in rows:
-        cells = client_cells(row)
-        result.add_row(*(cells if is_wide else cells[:-1]), style="" if row["state"] == "leased" else "dim")
+        result.add_row(*client_cells(row)[:shown], style="" if row["state"] == "leased" else "dim")
     return result
 
 
-def client_cells(row: Object) -> tuple[str, ...]:
+def client_cells(row: replies.Lease) -> tuple[str, ...]:
     """Format a client's columns, with the MAC address in place of a missing name."""
-    there = duration(row["there_s"]) if row["state"] == "leased" else row["state"]
+    is_running = row["state"] == "leased"
+    left = expiry(row["expires_in_s"]) if is_running else row["state"]
+    there = duration(row["there_s"] if is_running else None)
     maker = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
-    cells = (row["address"], row.get("label") or row["hostname"] or row["mac"], maker, row["node"], there)
-    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["mac"])))
+    cells = (row["address"], row.get("label") or row["hostname"] or row["mac"], maker, row["node"], left)
+    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["mac"], there)))
 
 
 _WHY_MISSING = {
@@ -281,7 +327,7 @@ def subnets(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableT
     numbers = ("used", "free", "full", "reserved", "lease")
     result = table("subnet", *numbers, "servers", right=numbers)
     for row in (*rows, *rows6):
-        name = row["network"] if row["name"] in (None, "", row["network"]) else f"{row['network']} {row['name']}"
+        name = _subnet_name(row["network"], row["name"])
         lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
         cells = (name, *_usage(row), row["reservations"], lease, _servers(row))
         result.add_row(*(text(count(cell)) for cell in cells))
@@ -318,7 +364,7 @@ def _usage(row: Object) -> tuple[int, int, str | None]:
     return row["used"], row["free"], f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
 
 
-def _pool(found: Object) -> str:
+def _pool(found: replies.Status) -> str:
     pool, usage = found["pool"], found.get("addresses")
     if usage is None:  # a daemon before version 0.3
         blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"

@@ -6,32 +6,36 @@ An address takes half of 80 columns, so the tables have few others.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from .formatting import RenderableType, Text, console, count, date_and_time, duration, safe, table, text
+from ..console.durations import expiry
+from .formatting import RenderableType, Text, console, count, date_and_time, safe, table, text
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 Object = dict[str, Any]
 
-COLUMNS = (("address or prefix", 39), ("client", 17), ("node", 10), ("expires", 8))
+COLUMNS = (("address or prefix", 39), ("client", 17), ("server", 10), ("expires", 8))
 _WIDE = 150  # terminal width from which MAC addresses and DUIDs are shown
 _DUID_END = 14  # characters; the end differs most between clients
 
 
-def leases(rows: Sequence[Object]) -> RenderableType:
+def leases(rows: Sequence[replies.Lease6]) -> RenderableType:
     """Render DHCPv6 leases as a table."""
     more = {"mac": "MAC address", "duid": "DUID"} if console().width >= _WIDE else {}
     result = table(*(name for name, _ in COLUMNS), *more.values(), right=("expires",))
     for row in rows:
-        cells = (*lease_cells(row), *(safe(row[key]) for key in more))
+        cells = (*lease_cells(row), *(safe(row.get(key)) for key in more))
         result.add_row(*cells, style="" if row["state"] == "leased" else "dim")
     return result
 
 
-def lease_cells(row: Object) -> tuple[str, ...]:
+def lease_cells(row: replies.Lease6) -> tuple[str, ...]:
     """Format a lease's table cells. A client without a name appears as its MAC address, or the end of its DUID."""
     client = row["hostname"] or row["mac"] or f"..{row['duid'][-_DUID_END:]}"
     node = row["node"] or row["lessor_name"] or row["lessor"]
-    left = duration(row["expires_in_s"]) if row["state"] == "leased" else row["state"]
+    left = expiry(row["expires_in_s"]) if row["state"] == "leased" else row["state"]
     return tuple(map(safe, (row["address"], client, node, left)))
 
 
@@ -59,7 +63,7 @@ def options(rows: Sequence[Object]) -> list[RenderableType]:
     return [result] if rows else []
 
 
-def status(found: Object) -> list[tuple[str, RenderableType]]:
+def status(found: replies.Status6, leased: int) -> list[tuple[str, str]]:
     """Return the status rows on DHCPv6."""
     leases, subnets = found["leases"], "1 subnet" if found["subnets"] == 1 else f"{count(found['subnets'])} subnets"
     routes = f", {count(found['routes'])} routes to prefixes" if found["routes"] else ""
@@ -67,10 +71,9 @@ def status(found: Object) -> list[tuple[str, RenderableType]]:
         f"{subnets}, clients {', '.join(found['interfaces']) or 'none'}{routes}",
         *(
             f"{count(usage['size'])} {name}: {count(usage['used'])} used, {count(usage['free'])} free in all"
-            for name in ("addresses", "prefixes")
-            if (usage := found[name])["size"]
+            for name, usage in (("addresses", found["addresses"]), ("prefixes", found["prefixes"]))
+            if usage["size"]
         ),
-        f"{count(leases['leased'])} leased, {count(leases['offered'])} offered on this node, "
-        f"{count(leases['waiting'])} waiting",
+        f"{count(leased)} leased, {count(leases['offered'])} offered on this node, {count(leases['waiting'])} waiting",
     ]
-    return [("" if number else "DHCPv6", text(line)) for number, line in enumerate(lines)]
+    return [("" if number else "DHCPv6", line) for number, line in enumerate(lines)]

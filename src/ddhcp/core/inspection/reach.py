@@ -174,11 +174,6 @@ class ReachInspection(Component):
         unclaimed = (BlockState.FREE, BlockState.CLAIMING)
         return not any(self._table.state(x) in unclaimed and arbitration.may_claim_alone(x, now) for x in sample)
 
-    def client_address(self, partner: NodeIdentity) -> str:
-        """Return the IPv4 address at which a failover partner serves clients."""
-        peer = self._peers.get(partner)
-        return "" if peer is None else dotted(peer.partner_address)
-
     def duid(self) -> str:
         """Return this node's DHCPv6 server identifier in hexadecimal, "" without DHCPv6."""
         dhcp6 = self._components.dhcp6

@@ -17,7 +17,7 @@ from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
 from ..ownership.multicast_claims import INQUIRIES
-from ..pool import FIRST_SLOT, Pool
+from ..pool import FIRST_SLOT, Pool, dotted
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
@@ -73,6 +73,7 @@ class Inspection(Component):
         self._redundancy = RedundancyInspection(components)
         self._channels = components.channels
         self._claims = components.claims
+        self._policies = components.policies
 
     @property
     def address(self) -> NodeIdentity:
@@ -94,6 +95,13 @@ class Inspection(Component):
                 return self._introduced.get(address, "")
         is_alone = not name or self._peers.count_named(name) + (name == own) == 1
         return name if is_alone else f"{name}-{node_id[4:6].hex()}"
+
+    def client_address(self, node: NodeIdentity) -> str:
+        """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""
+        if node == self._context.address:
+            return next((dotted(link.address) for link in self._policies.links.values() if link.address), "")
+        peer = self._peers.get(node)
+        return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""

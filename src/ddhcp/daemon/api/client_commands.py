@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
-from typing import Final
 
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ...control_protocol.ipv6_subjects import read_duid
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import Address, NodeIdentity
@@ -23,19 +22,14 @@ from .arguments import (
     Answer,
     Arguments,
     RequestError,
-    bool_argument,
-    int_argument,
     mac_argument,
     string_argument,
 )
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .families import leasable_argument
 from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
-from .reservation_list import MAX_SHOWN, ReservationList
+from .reservation_list import ReservationList
 from .rows import binding_fields, hostname_text, mac_text, node_text
-
-_MAX_CLIENT_ID_DIGITS: Final = 510
-ONLY: Final = ("new", "existing")  # what the argument "only" can demand of a reservation
 
 
 class ClientCommands:
@@ -53,12 +47,10 @@ class ClientCommands:
 
     def reserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
-        shown = _rows_wanted(arguments)
+        shown = arguments["limit"]
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
-        host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
-        label, only = label_argument(arguments), string_argument(arguments, "only", MAX_SEARCH)
-        if only and only not in ONLY:
-            raise RequestError(f'"only" must be {" or ".join(ONLY)}')
+        host = replace(self._host(arguments), replaces=arguments["replace"], old_mac=old_mac)
+        label, only = label_argument(arguments), arguments.get("only")
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
             raise RequestError(f"{mac_text(host.mac)} has a reservation in this node's own file already", "conflict")
         device_name = "" if host.name or label or host.is_duid else self._device_name(host.mac, arguments)
@@ -118,8 +110,7 @@ class ClientCommands:
 
     def _device_name(self, mac: bytes, arguments: Arguments) -> str:
         """The name by which the operator knows a device: from a lease on another node, or as this node has heard it."""
-        given = arguments.get("device_name")
-        return given if given and isinstance(given, str) else self._hosts.name_of(mac) or ""
+        return arguments.get("device_name") or self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
         host = host_argument(arguments)
@@ -163,7 +154,7 @@ class ClientCommands:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
         mac, address, subnet = device_argument(arguments), reserved_argument(arguments), subnet_argument(arguments)
         address = self._hosts.as_reserved(address) if isinstance(address, IPv6Address) else address
-        shown = _rows_wanted(arguments)
+        shown = arguments["limit"]
 
         def make(shared: RecordMap) -> Changes:
             changes = edits.unreserve(self._entries_of(shared, mac), mac, address, subnet)
@@ -193,10 +184,9 @@ class ClientCommands:
     def release(self, arguments: Arguments) -> Deferred[Answer]:
         """Release a lease on the node that holds it. Any ``mac``, ``client_id`` and ``duid`` must match the client."""
         address, text = leasable_argument(self._node, arguments)
-        duid = string_argument(arguments, "duid", MAX_SUBJECT)
-        mac = mac_argument(arguments, "mac") if string_argument(arguments, "mac", MAX_SEARCH) else None
-        has_id = arguments.get("client_id") is not None
-        client_id = string_argument(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
+        duid = arguments.get("duid", "")
+        mac = mac_argument(arguments, "mac") if arguments.get("mac", "") else None
+        client_id = arguments["client_id"].lower() if "client_id" in arguments else None
 
         def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
             if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
@@ -210,7 +200,7 @@ class ClientCommands:
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
             if not is_meant:
                 raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")
-            if bool_argument(arguments, "dry_run"):
+            if arguments["dry_run"]:
                 return settled(_released_fields(client))
             released = self._cluster.release_lease(holder, client, self._clock())
             return released.chain(lambda is_done: self._released(holder, client, is_done=is_done))
@@ -231,11 +221,6 @@ def require_reservable(node: Node, address: IPv4Address) -> None:
     """Raise :class:`RequestError` if no host could get this address."""
     if node.inspect.is_reserved(Address(int(address))) and not node.inspect.is_for_a_host(Address(int(address))):
         raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
-
-
-def _rows_wanted(arguments: Arguments) -> int:
-    """Read the argument ``limit``: how many of the shared reservations the answer to a change lists."""
-    return int_argument(arguments, "limit", MAX_SHOWN, MAX_SHOWN)
 
 
 def _subject(device: bytes, subnet: edits.Network | None) -> str:

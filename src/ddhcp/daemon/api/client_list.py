@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool
@@ -23,9 +23,10 @@ from .families import cursor_text
 from .lease_list import LeaseList
 from .rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 
-MAX_NAMED: Final = 200  # unresponsive nodes listed by name
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
-Row = dict[str, object]
+MAX_NAMED: Final = 200  # unresponsive nodes listed by name
 
 
 class ClientList:
@@ -41,7 +42,7 @@ class ClientList:
         self._cluster = cluster
         self._lease_query = cluster.lease_query6 if ipv6 else cluster.lease_query
 
-    def first_page(self, limit: int, now: float, *, count_only: bool) -> Row | Deferred[Row]:
+    def first_page(self, limit: int, now: float, *, count_only: bool) -> replies.Leases | Deferred[replies.Leases]:
         """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
         is_futile = self._ipv6 and not self._node.inspect.slots.is_in_use
         asked = None if is_futile else self._cluster.query_all_leases(self._lease_query, now)
@@ -51,7 +52,7 @@ class ClientList:
 
     def page(
         self, first: int, limit: int, now: float, *, count_only: bool, about: str = "", up_to: int | None = None
-    ) -> Row:
+    ) -> replies.Leases:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
         ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
@@ -86,13 +87,16 @@ class ClientList:
         count = len(shown)
         if up_to is not None:
             shown = [address for address in shown if self._binding(chosen[address]).address <= up_to]
-        return {
-            **({} if up_to is None else {"left_out": count - len(shown)}),
-            **({"count": len(shown), "states": Counter(_state(chosen[each]) for each in shown)} if count_only else {}),
+        page: replies.Leases = {
             "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": cursor_text(min(ends, default=None)),
             "nodes": self._nodes(now),
         }
+        if up_to is not None:
+            page["left_out"] = count - len(shown)
+        if count_only:
+            page["count"], page["states"] = len(shown), Counter(_state(chosen[each]) for each in shown)
+        return page
 
     def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
         mac, wanted, names = read_mac(subject), subject.strip().lower(), self._leases.names()
@@ -130,7 +134,7 @@ class ClientList:
 
         return inspect.leases(first, limit, is_listed, copies=True, ipv6=self._ipv6)
 
-    def _row(self, client: StoredLease | ReportedLease, now: float) -> Row:
+    def _row(self, client: StoredLease | ReportedLease, now: float) -> replies.AnyLease:
         if isinstance(client, StoredLease):
             return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
         x, reported_at = client.client, client.at
@@ -142,7 +146,7 @@ class ClientList:
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
 
-    def _nodes(self, now: float) -> Row:
+    def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""
         found, name_of = self._lease_query.result, self._node.inspect.name_of
         missing = found.missing if found is not None else {}

@@ -8,13 +8,12 @@ with a "next" is not the last, even if it is short or empty.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from ipaddress import AddressValueError, IPv4Address
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ... import __version__, build
-from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool, dotted
 from ...core import events as e
@@ -65,6 +64,7 @@ from .subnets import subnet_problems, subnet_rows
 from .verdicts import declare_peer_down, end_waits, retire_peer
 
 if TYPE_CHECKING:
+    from ...control_protocol import replies
     from .dhcp6.explain import Explainer
 
 API_VERSION = 1
@@ -119,7 +119,7 @@ class Api:
         self._runtime_options: set[int] = set()  # options that were set by a request
         self._started_at = time.time()
         self.alerts: AlertSender | None = None
-        self._commands: dict[str, Callable[[Arguments], Answer | Deferred[Answer]]] = {
+        self._commands: dict[str, Callable[[Arguments], Mapping[str, object] | Deferred[Any]]] = {
             "status": lambda arguments: self._status()[0],
             "check": lambda arguments: self._check.run(),
             "statistics": self._statistics,
@@ -247,7 +247,7 @@ class Api:
         """Return the health problems of the status, worst first."""
         return self._status()[1]
 
-    def _status(self) -> tuple[Answer, list[Problem]]:
+    def _status(self) -> tuple[replies.Status, list[Problem]]:
         """Return the status, and the health problems in it."""
         node, inspect, daemon, pool, now = (
             self._node,
@@ -277,7 +277,7 @@ class Api:
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
-        status: Answer = {
+        status: replies.Status = {
             "version": __version__,
             "build": build(),
             "instance": self._recent.instance,
@@ -286,6 +286,7 @@ class Api:
             "node_id": view.node_id.hex(),
             "address": address_text(inspect.address),
             "name": inspect.name_of(inspect.address) or None,
+            "client_address": inspect.client_address(inspect.address) or None,
             "health": worst_level(found),
             "problems": [problem.as_json() for problem in found],
             "learning": totals.is_learning,
@@ -303,7 +304,7 @@ class Api:
                 "block_size": pool.block_size,
                 "blocks": pool.block_count,
             },
-            "blocks": dict(zip(STATE_NAMES, totals.blocks, strict=True)),
+            "blocks": _block_counts(totals.blocks),
             "leases": {
                 "leased": totals.leases_leased,
                 "offered": totals.leases_offered,
@@ -319,11 +320,12 @@ class Api:
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
-            "redundancy": redundancy_status(redundancy),
+            "redundancy": redundancy_status(redundancy, inspect.client_address),
             "subnet_redundancy": self._redundancy.counts(now),
             "subnets_lacking_redundancy": self._redundancy.lacking(self._config.manager.effective.settings, now),
-            "registry": registry
-            and {
+            "registry": None
+            if registry is None
+            else {
                 "is_away": bool(registry.problem),
                 "away_s": int(registry.away_s),
                 "left_s": int(registry.left_s),
@@ -349,7 +351,7 @@ class Api:
         }
         return status, found
 
-    def _statistics(self, arguments: Arguments) -> Answer:
+    def _statistics(self, arguments: Arguments) -> replies.Statistics:
         return {"statistics": self._host.statistics()}
 
     def _subnets(self, arguments: Arguments) -> Answer:
@@ -364,13 +366,13 @@ class Api:
             row["redundancy"] = judged[str(row["network"])].as_json(now)
         return {"subnets": rows, "subnets6": rows6}
 
-    def _blocks(self, arguments: Arguments) -> Answer:
+    def _blocks(self, arguments: Arguments) -> replies.Blocks:
         first = int_argument(arguments, "after", 0, self._pool.index_limit)
         limit = arguments["limit"]
         views, following = self._node.inspect.blocks(first, limit, self._clock())
         return {"blocks": [block_row(view, self._pool) for view in views], "next": following}
 
-    def _map(self, arguments: Arguments) -> Answer:
+    def _map(self, arguments: Arguments) -> replies.Map:
         """Return address block ownership per cell of the pool map, for ``count`` blocks starting at ``first``."""
         pool = self._pool
         first = int_argument(arguments, "first", 0, pool.blocks_in(pool.spans)[-1][-1])
@@ -408,18 +410,19 @@ class Api:
             "next": census.next_index,
         }
 
-    def _leases(self, arguments: Arguments) -> Answer | Deferred[Answer]:
+    def _leases(self, arguments: Arguments) -> replies.Leases | Deferred[replies.Leases]:
         """List the leases of this node or of all nodes. In the latter case the first page queries the peers."""
         ipv6 = asks_for_ipv6(arguments)
-        family = {"family": 6} if ipv6 else {}  # older daemons ignore the argument, so the answer repeats it
 
-        def completed(found: Answer) -> Answer:
-            return self._hosts.with_labels(found) | family
+        def completed(found: replies.Leases) -> replies.Leases:
+            if ipv6:
+                found["family"] = 6  # older daemons ignore the argument, so the answer repeats it
+            return self._hosts.with_labels(found)
 
         page = self._lease_page(arguments, ipv6=ipv6)
         return page.map(completed) if isinstance(page, Deferred) else completed(page)
 
-    def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> Answer | Deferred[Answer]:
+    def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> replies.Leases | Deferred[replies.Leases]:
         first = cursor_argument(arguments)
         limit = arguments["limit"]
         if arguments["everywhere"]:
@@ -439,7 +442,7 @@ class Api:
         rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies, ipv6=ipv6)
         return {"leases": rows, "next": cursor_text(following)}
 
-    def _peers(self, arguments: Arguments) -> Answer:
+    def _peers(self, arguments: Arguments) -> replies.Peers:
         limit = arguments["limit"]
         now, is_silent = self._clock(), self.cluster.lease_query.is_silent
         peers = self._node.inspect.peers(now)
@@ -568,7 +571,7 @@ class Api:
         code = arguments["code"]
         return self._change_option(e.RemoveOption(code), arguments)
 
-    def _reserve(self, arguments: Arguments) -> Answer:
+    def _reserve(self, arguments: Arguments) -> replies.Held:
         address, text = leasable_argument(self._node, arguments)
         if address < FIRST_SLOT and address not in self._pool:
             raise RequestError(f"{text} is not in the pool {self._pool}")
@@ -579,14 +582,14 @@ class Api:
             raise RequestError(f"{text} cannot be withheld: it is never leased anyway, or too many are", "conflict")
         return self._held()
 
-    def _unreserve(self, arguments: Arguments) -> Answer:
+    def _unreserve(self, arguments: Arguments) -> replies.Held:
         address, text = leasable_argument(self._node, arguments)
         if address not in self._node.held():
             raise RequestError(f"{text} is not held", "not-found")
         self._feed(arguments)(e.HoldAddress(address, held=False))
         return self._held()
 
-    def _held(self) -> Answer:
+    def _held(self) -> replies.Held:
         held = self._node.held()
         prefixes = [self._node.inspect.slots.prefix_at(slot) for slot in held if slot >= FIRST_SLOT]
         return {
@@ -594,7 +597,7 @@ class Api:
             "held6": [str(prefix) for prefix in prefixes if prefix is not None],
         }
 
-    def _drain(self, arguments: Arguments) -> Answer:
+    def _drain(self, arguments: Arguments) -> replies.Draining:
         ours = self._node.inspect.totals().blocks[BlockState.OURS]
         takers = sum(peer.is_ours is True for peer in self._node.inspect.peers(self._clock()))
         is_meant = not arguments["dry_run"]
@@ -612,13 +615,25 @@ def _declared(request: Arguments) -> Arguments:
     return COMMANDS[request["command"]].read(request)
 
 
-def _with_version(answer: Answer) -> Answer:
-    return {"api": API_VERSION} | answer
+def _with_version(answer: Mapping[str, object]) -> Answer:
+    return {"api": API_VERSION, **answer}
 
 
-def _peer_counts(peers: list[PeerView]) -> dict[str, int]:
+def _peer_counts(peers: list[PeerView]) -> replies.PeerCounts:
     return {
         "known": len(peers),
         "ddhcp": sum(peer.is_ours is True for peer in peers),
         "classic": sum(peer.is_ours is False for peer in peers),
+    }
+
+
+def _block_counts(by_state: tuple[int, ...]) -> replies.BlockCounts:
+    free, tentative, claimed, claiming, ours, blocked = by_state
+    return {
+        "free": free,
+        "tentative": tentative,
+        "claimed": claimed,
+        "claiming": claiming,
+        "ours": ours,
+        "blocked": blocked,
     }

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from itertools import islice
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ...core import Node
 from ...dhcp import option_text
@@ -26,19 +26,17 @@ from ..shared_config.overrides import overrides_of
 from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
 from .affected_clients import AffectedClients, ListLeases, Losses, may_take_addresses
 from .arguments import (
-    MAX_NUMBER,
-    MAX_SEARCH,
     Answer,
     Arguments,
     RequestError,
-    bool_argument,
-    int_argument,
-    string_argument,
 )
 from .health import Problem, finding
 from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
 from .upload import Upload
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
@@ -75,9 +73,9 @@ class ConfigCommands:
         ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
         A dry run always does.
         """
-        dry_run = bool_argument(arguments, "dry_run")
+        dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
-        base = None if arguments.get("base_version") is None else int_argument(arguments, "base_version", 0, MAX_NUMBER)
+        base = arguments.get("base_version")
 
         def make_on_base(shared: RecordMap) -> Changes:
             if base not in (None, shared.version):
@@ -154,7 +152,7 @@ class ConfigCommands:
 
     def apply(self, arguments: Arguments) -> Deferred[Answer]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
-        prune, kept = bool_argument(arguments, "prune"), set[str]()
+        prune, kept = arguments["prune"], set[str]()
         refusal = "" if prune else "contains no DHCP policy; to remove everything, apply it with --prune"
         upload = Upload(arguments, refusal)
 
@@ -200,7 +198,7 @@ class ConfigCommands:
 
         def make(shared: RecordMap) -> Changes:
             keys = [key_of(shared, str(each)) for each in subjects]
-            return edits.remove_tables(shared.values, keys, prune=bool_argument(arguments, "prune"))
+            return edits.remove_tables(shared.values, keys, prune=arguments["prune"])
 
         def with_cure(error: Exception) -> Exception:
             is_in_use = isinstance(error, RequestError) and re.match(
@@ -225,7 +223,7 @@ class ConfigCommands:
     def log(self, arguments: Arguments) -> Deferred[Answer]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
         shared, limit = self.manager.shared, MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
-        version = None if arguments.get("version") is None else int_argument(arguments, "version", None, MAX_NUMBER)
+        version = arguments.get("version")
 
         def work() -> Answer:
             found = [each for each in change_log.changes_of(shared) if version in (None, each.record.version)]
@@ -237,7 +235,7 @@ class ConfigCommands:
 
     def restore(self, arguments: Arguments) -> Deferred[Answer]:
         """Return the shared configuration to its state just after a recorded change."""
-        version = int_argument(arguments, "version", None, MAX_NUMBER)
+        version = arguments["version"]
 
         def make(shared: RecordMap) -> Changes:
             past = change_log.state_after(shared, version)
@@ -263,7 +261,7 @@ class ConfigCommands:
 
     def show(self, arguments: Arguments) -> Deferred[Answer]:
         """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
-        current, is_effective = self.manager.effective, bool_argument(arguments, "effective")
+        current, is_effective = self.manager.effective, arguments["effective"]
 
         def work() -> Answer:
             shared = current.shared
@@ -295,11 +293,13 @@ class ConfigCommands:
 
         return self._poll(CONFIRM_S).map(report)
 
-    def status(self) -> Answer:
+    def status(self) -> replies.KeyAndConfig:
         """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
         manager, keys, latest = self.manager, self._node.config.keys, self.manager.shared.latest
         return {
-            "key": keys and {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
+            "key": None
+            if keys is None
+            else {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
             "config": {
                 "enabled": manager.is_enabled,
                 "editable": manager.is_enabled and manager.has_key,
@@ -338,14 +338,14 @@ class ConfigCommands:
 
     def subnet_settings(self, arguments: Arguments) -> Answer:
         """Return a subnet's ranges, routers, DNS servers and lease time, and which are set in the local file."""
-        network = dhcp.ANY_NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
+        network = dhcp.ANY_NETWORK.parse(arguments["network"])
         current = self.manager.effective
         local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
         return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}
 
     def set_subnet(self, arguments: Arguments) -> Deferred[Answer]:
         """Change the ranges, routers, DNS servers or lease time of a subnet."""
-        network = dhcp.ANY_NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
+        network = dhcp.ANY_NETWORK.parse(arguments["network"])
         given = {name: arguments[name] for name in edits.SUBNET_FIELDS if arguments.get(name) is not None}
         if not given:
             raise RequestError(f"give at least one of {', '.join(edits.SUBNET_FIELDS)}")

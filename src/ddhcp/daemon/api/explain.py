@@ -20,7 +20,7 @@ from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
 from .rows import address_text, block_row, mac_text, node_text
 
-LeaseRow = Callable[[StoredLease], dict[str, object]]
+LeaseRow = Callable[[StoredLease], Mapping[str, object]]
 
 OUTCOMES = {
     "offered": "answered with an offer",

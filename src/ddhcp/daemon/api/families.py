@@ -10,17 +10,14 @@ from ...core.ipv6.prefix import Prefix
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import Address
-from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, string_argument
+from .arguments import Arguments, RequestError, address_argument, string_argument
 
 _CURSOR = re.compile("[1-3]?[0-9a-f]{1,15}")
 
 
 def asks_for_ipv6(arguments: Arguments) -> bool:
     """Read the argument ``family``: 4, which is the default, or 6."""
-    family = str(arguments.get("family", 4))
-    if family not in ("4", "6"):
-        raise RequestError('"family" must be 4 or 6')
-    return family == "6"
+    return arguments.get("family") == "6"
 
 
 def cursor_argument(arguments: Arguments) -> int:
@@ -29,7 +26,7 @@ def cursor_argument(arguments: Arguments) -> int:
         return 0
     if not asks_for_ipv6(arguments):
         return address_argument(arguments, "after")
-    text = string_argument(arguments, "after", MAX_SEARCH)
+    text = arguments["after"]
     if not _CURSOR.fullmatch(text):
         raise RequestError('"after" must be the "next" of the previous page')
     return FIRST_SLOT + int(text, 16)

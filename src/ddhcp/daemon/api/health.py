@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address
+from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...core.pool import Pool
@@ -17,6 +18,9 @@ from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from .findings import FAILING, FINDINGS, WARNING
 from .rows import UNKNOWN, address_text
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
@@ -38,7 +42,7 @@ class Problem:
     example: str = ""
     subjects: tuple[str, ...] = ()
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> replies.Problem:
         """Return the health problem in the API's format."""
         text = f"{self.text} {self.example}".rstrip()
         return {"name": self.name, "level": self.level, "text": text, "summary": self.text}

@@ -10,7 +10,7 @@ from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
 from typing import Any, Final
 
-from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ...control_protocol.ipv6_subjects import read_duid
 from ...core import Node, dotted
 from ...core.ipv6.holder import read_holder
 from ...core.pool import FIRST_SLOT
@@ -19,7 +19,7 @@ from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_en
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
 from ..runtime.deferred import Deferred, both, settled
-from .arguments import MAX_NUMBER, Answer, Arguments, RequestError, int_argument, string_argument
+from .arguments import Answer, Arguments, RequestError
 from .families import prefix_argument
 from .history_backfill import HistoryBackfill
 from .history_periods import Period, combined
@@ -121,12 +121,11 @@ class History:
 
 def _query(arguments: Arguments) -> HistoryQuery:
     """Read ``subject``, and the Unix time ``at`` or the span from ``at`` to ``until``."""
-    text = string_argument(arguments, "subject", MAX_SUBJECT).strip()
+    text = arguments["subject"].strip()
     subject = prefix_argument(arguments, "subject") or read_duid(text) or _subject(text)
     if arguments.get("at") is None:
         return HistoryQuery(subject)
-    at = int_argument(arguments, "at", None, MAX_NUMBER)
-    until = at if arguments.get("until") is None else int_argument(arguments, "until", None, MAX_NUMBER)
+    at, until = arguments["at"], arguments.get("until", arguments["at"])
     return HistoryQuery(subject, min(at, LATEST), min(until, LATEST))
 
 
@@ -154,7 +153,7 @@ def _row(period: Period) -> Answer:
     row = period.row
     fields: Answer = {"address": dotted(row.address), "mac": mac_text(row.mac)}
     if row.address >= FIRST_SLOT:
-        fields = binding_fields(read_holder(row.mac))
+        fields = dict(binding_fields(read_holder(row.mac)))
         del fields["iaid"]  # not recorded
     return fields | {
         "hostname": hostname_text(row.hostname),

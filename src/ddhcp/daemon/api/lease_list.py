@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
@@ -12,6 +13,9 @@ from ...core.records import StoredLease
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 LeaseFilter = Callable[[StoredLease], bool]
 
@@ -33,11 +37,11 @@ class LeaseList:
             self._hosts, self._host_names = hosts, HostNames(hosts)
         return self._host_names
 
-    def row(self, lease: StoredLease, *, is_replica: bool = False) -> dict[str, object]:
+    def row(self, lease: StoredLease, *, is_replica: bool = False) -> replies.AnyLease:
         """Convert a lease to an API row. ``is_replica``: the lease belongs to a peer's address block."""
         return self._rows([lease], is_replica=is_replica)[0]
 
-    def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[dict[str, object]]:
+    def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[replies.AnyLease]:
         inspect, pool, names, now = self._node.inspect, self._pool, self.names(), self._clock()
         rows = []
         for lease in leases:
@@ -49,7 +53,7 @@ class LeaseList:
 
     def page(
         self, first: int, limit: int, *, search: str, state: str, copies: bool, ipv6: bool = False
-    ) -> tuple[list[dict[str, object]], int | None]:
+    ) -> tuple[list[replies.AnyLease], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
         text = search.strip().lower()
         wanted = self._ipv6_filter(text, state) if ipv6 else _build_filter(text, state, self.names())
@@ -60,7 +64,7 @@ class LeaseList:
         matches, slots, names = matcher(text), self._node.inspect.slots, self.names()
 
         def has_text(lease: StoredLease) -> bool:
-            return matches(binding_fields(slots.binding(lease)) | {"hostname": hostname_text(names.of(lease))})
+            return matches({**binding_fields(slots.binding(lease)), "hostname": hostname_text(names.of(lease))})
 
         return lambda lease: state in ("", lease.state) and (not text or has_text(lease))
 

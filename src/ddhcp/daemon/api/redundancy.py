@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from shlex import quote
+from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
@@ -14,6 +15,9 @@ from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from .health import Problem, finding, listed
 from .rows import address_text
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 _MEANINGS = {
     NORMAL.name: "Leases are replicated.",
@@ -27,7 +31,7 @@ PHASES = tuple(_MEANINGS)
 _DEMOTED = " Until then this node serves no new client, as its partner may have leased any free address."
 
 
-def redundancy_status(view: RedundancyView) -> dict[str, object]:
+def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdentity], str]) -> replies.Redundancy:
     """Return the status's "redundancy" object, which shows how well leases are replicated."""
     return {
         "leases": view.leases - view.leases6,
@@ -39,6 +43,7 @@ def redundancy_status(view: RedundancyView) -> dict[str, object]:
                 "name": peer.name or None,
                 "address": address_text(peer.address),
                 "reached_at": address_text(peer.locator or peer.address),
+                "client_address": client_address(peer.address) or None,
                 "state": peer.state,
                 "silent_s": int(peer.silent_s),
                 "partner": peer.is_partner,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from ipaddress import IPv6Address
-from typing import Final, cast
+from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
@@ -27,7 +27,8 @@ from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 
-MAX_SHOWN: Final = 1000
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 
 class ReservationList:
@@ -92,10 +93,10 @@ class ReservationList:
     def _label_apart(self, mac: bytes) -> str | None:
         return self._manager.effective.local[LABELS].get(mac) or labels.label_of(self._manager.shared, mac)
 
-    def with_labels(self, page: Answer) -> Answer:
+    def with_labels(self, page: replies.Leases) -> replies.Leases:
         """Add the devices' labels to a page of leases."""
-        for row in cast("list[Answer]", page["leases"]):
-            row["label"] = self.label_of(bytes.fromhex(str(row["mac"] or "").replace(":", "")))
+        for row in page["leases"]:
+            row["label"] = self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
         return page
 
     def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[Answer]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from ipaddress import IPv4Address
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...core import Pool, dotted
@@ -22,6 +22,9 @@ from ...settings import Setting, dhcp
 from ...settings.addresses import read_mac
 from ...settings.options6 import ipv6_servers
 from ...settings.render import to_toml_value
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 UNKNOWN = bytes(16)
 ETHERNET_SIZE = 6
@@ -63,7 +66,7 @@ def client_id_text(lease: StoredLease) -> str:
     return lease.identity[1:].hex() if lease.identity[:1] == b"\0" else ""
 
 
-def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
+def block_row(block: BlockView, pool: Pool) -> replies.Block:
     """Convert an address block to an API row."""
     first = pool.first_address(block.index)
     return {
@@ -85,9 +88,15 @@ def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
 
 
 def lease_row(
-    lease: StoredLease, pool: Pool, now: float, *, name: bytes, seen: Sighting | None, owner: NodeIdentity,
+    lease: StoredLease,
+    pool: Pool,
+    now: float,
+    *,
+    name: bytes,
+    seen: Sighting | None,
+    owner: NodeIdentity,
     inspect: Inspection,
-) -> dict[str, object]:  # fmt: skip
+) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
     ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's owner, None for
@@ -96,8 +105,7 @@ def lease_row(
     place = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
     name_of = inspect.name_of
     where = (seen.node or inspect.address) if seen is not None else NO_PEER
-    row = _ipv4_fields(lease, pool) if lease.address < FIRST_SLOT else binding_fields(inspect.slots.binding(lease))
-    return row | {
+    fields: replies.LeaseFields = {
         "hostname": hostname_text(name),
         "state": lease.state,
         "expires_in_s": math.ceil(lease.expires_at - now),
@@ -110,9 +118,14 @@ def lease_row(
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
     }
+    if lease.address >= FIRST_SLOT:
+        row6: replies.Lease6 = {**binding_fields(inspect.slots.binding(lease)), **fields}
+        return row6
+    row: replies.Lease = {**_ipv4_fields(lease, pool), **fields}
+    return row
 
 
-def _ipv4_fields(lease: StoredLease, pool: Pool) -> dict[str, object]:
+def _ipv4_fields(lease: StoredLease, pool: Pool) -> replies.Binding:
     return {
         "address": dotted(lease.address),
         "mac": mac_text(lease.chaddr),
@@ -121,7 +134,7 @@ def _ipv4_fields(lease: StoredLease, pool: Pool) -> dict[str, object]:
     }
 
 
-def binding_fields(binding: Binding6) -> dict[str, object]:
+def binding_fields(binding: Binding6) -> replies.Binding6:
     """Convert a DHCPv6 binding to the fields of an API row."""
     return {
         "address": binding.text,
@@ -169,7 +182,7 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
     }
 
 
-def peer_row(peer: PeerView, locator: bytes) -> dict[str, object]:
+def peer_row(peer: PeerView, locator: bytes) -> replies.Peer:
     """Convert a peer to an API row. ``kind``: "ddhcp", "classic", or "unknown" until it is identified."""
     heard = peer.refreshes + peer.refreshes_lost
     return {

@@ -11,7 +11,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
@@ -21,6 +21,9 @@ from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .subnets import node_name
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 EVIDENCE_LASTS_S: Final = 86400.0
 SLACK_S: Final = 1.0  # by which the reports of one round may disagree about an instant
@@ -264,7 +267,7 @@ class SubnetRedundancy:
                 elif peer in seen:
                     server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
                 elif peer in partners:  # one of an older version still answers trial requests
-                    server = _by_answers(name, [node.subnets.reach.client_address(peer)], seen.values())
+                    server = _by_answers(name, [node.inspect.client_address(peer)], seen.values())
                 else:
                     server = self._elsewhere(name, peer, network, now)
                 found[network].servers.append(server)
@@ -276,10 +279,15 @@ class SubnetRedundancy:
         seen = {node: _Seen(x, x.subnets[network], now) for node, x in reports.items() if network in x.subnets}
         return _by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
 
-    def counts(self, now: float) -> dict[str, int]:
+    def counts(self, now: float) -> replies.SubnetCounts:
         """Return the status's "subnet_redundancy" object."""
         found = Counter(each.state for each in self.judgements(now).values())
-        return {state: found[state] for state in STATES if state != UNUSED}
+        return {
+            "redundant": found[REDUNDANT],
+            "unproven": found[UNPROVEN],
+            "single": found[SINGLE],
+            "none": found[NONE],
+        }
 
     def lacking(self, settings: Settings, now: float) -> int:
         """Count the subnets with fewer servers than intended, whatever the cause."""

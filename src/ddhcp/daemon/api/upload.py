@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Final
 
 from ...console.errors import SettingsError
-from ...control_protocol.protocol import MAX_REQUEST
 from ..shared_config import document
 from ..shared_config.records import IPV6, Values
-from .arguments import Answer, Arguments, RequestError, string_argument
-
-_MAX_SOURCE: Final = 4096
+from .arguments import Answer, Arguments, RequestError
 
 
 class Upload:
@@ -22,8 +18,8 @@ class Upload:
     """
 
     def __init__(self, arguments: Arguments, if_empty: str) -> None:
-        self._toml = string_argument(arguments, "toml", MAX_REQUEST)
-        self._source = string_argument(arguments, "source", _MAX_SOURCE) or "input"
+        self._toml = arguments["toml"]
+        self._source = arguments.get("source") or "input"
         self._if_empty = if_empty
         self._parsed: document.Document | None = None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from ipaddress import ip_address
+from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...core import Node, dotted
@@ -13,15 +14,20 @@ from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.reports import Absentee
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
+from .arguments import Arguments, RequestError
 from .health import MAX_NAMED
 from .redundancy import label, labels, takeover_needs, wait_s
 from .rows import address_text
 
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
 Absentees = Mapping[NodeIdentity, Absentee]
 
 
-def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
+def declare_peer_down(
+    node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float
+) -> replies.PeerDown:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
     peer = _silent_peer(node, arguments, {}, now)
     feed(DeclarePeerDown(peer.address))
@@ -38,14 +44,14 @@ def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], argum
 
 def retire_peer(
     node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, absentees: Absentees, now: float
-) -> Answer:
+) -> replies.NamedNode:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
     peer = _silent_peer(node, arguments, absentees, now)
     feed(RetirePeer(peer.address))
     return {"name": peer.name or None, "address": address_text(peer.address)}
 
 
-def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> Answer:
+def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> replies.WaitsEnded:
     """Execute ``end-wait``."""
     left_s = wait_s(node.inspect.redundancy(now))
     feed(EndWaits())
@@ -53,7 +59,7 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> Answe
 
 
 def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: float) -> ReplicaPeerView:
-    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), absentees, now)
+    peer = _find_peer(node, arguments["node"].strip(), absentees, now)
     if peer.state == "up":
         heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
         why = "has not been reached yet;" if peer.phase == UNCONFIRMED else heard

@@ -209,7 +209,7 @@ class Evidence:
         self._unready_since = {network: self._unready_since.get(network, now) for network in unready}
         subnets = [self._subnet_report(subnet, self._served_since[key], now) for key, subnet in served.items()]
         absentees = [
-            Absentee(x.address.hex(), x.name, reach.client_address(x.address))
+            Absentee(x.address.hex(), x.name, self._node.inspect.client_address(x.address))
             for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
             if x.is_partner and x.state != "up" and not x.is_running
         ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from ....core import Node
 from ....core.ipv6.prefix import BITS
@@ -15,16 +16,19 @@ from ..subnets import exhaustion
 from .prefix_pools import prefix_pool_problems
 from .subnets import usage_fields
 
+if TYPE_CHECKING:
+    from ....control_protocol import replies
+
 IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
 
 
 def ipv6_status(
     node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
-) -> tuple[dict[str, object], list[Problem]]:
+) -> tuple[replies.Status6, list[Problem]]:
     """Return the status's "ipv6" object, and the health problems of DHCPv6."""
     by_subnet = node.subnets.ipv6.usage(now)
     usage = [pool for pools in by_subnet for pool in pools]
-    status: dict[str, object] = {
+    status: replies.Status6 = {
         "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
         "addresses": usage_fields([pool for pool in usage if pool.length == BITS]),
         "prefixes": usage_fields([pool for pool in usage if pool.length != BITS]),

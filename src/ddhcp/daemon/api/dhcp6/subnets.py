@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from ....core import Node
 from ....core.inspection.subnets6 import PoolUsage
 from ....core.ipv6.prefix import address_text
 from ....dhcp6.constants import OPT_DNS_SERVERS
 from ..subnets import node_name
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 _ADDRESS_SIZE = 16
 
@@ -52,6 +56,11 @@ def option_rows(node: Node, now: float) -> list[dict[str, object]]:
     ]
 
 
-def usage_fields(pools: Sequence[PoolUsage]) -> dict[str, int]:
+def usage_fields(pools: Sequence[PoolUsage]) -> replies.Usage:
     """Add up the size and use of pools."""
-    return {name: sum(getattr(pool, name) for pool in pools) for name in ("size", "used", "free", "free_here")}
+    return {
+        "size": sum(pool.size for pool in pools),
+        "used": sum(pool.used for pool in pools),
+        "free": sum(pool.free for pool in pools),
+        "free_here": sum(pool.free_here for pool in pools),
+    }
