@@ -34,7 +34,7 @@ MODULES = {
     "daemon": "effect_runner",
     "daemon/links": (
         "arp_probe client_link datagrams icmp_probe intake links peer_links pending_probes receive_queue routed_link "
-        "server_link"
+        "repeaters server_link"
     ),
     "daemon/links/dhcp6": "backlog frame_sources links6 server_socket",
     "daemon/logs": "event_log",

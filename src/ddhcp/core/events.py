@@ -140,6 +140,7 @@ class DhcpReceived:
 
     ``source``, ``destination``: the datagram's IPv4 addresses. ``waited_s``: how long it was queued. ``is_astray``: the
     route to its giaddr does not use this interface. ``is_overloaded``: many messages of unknown clients are queued.
+    ``repeater``: the source MAC address of a client's own frame if that is not its chaddr, else b"".
     """
 
     link: str
@@ -149,6 +150,7 @@ class DhcpReceived:
     waited_s: float
     is_astray: bool
     is_overloaded: bool
+    repeater: bytes
 
     def __init__(self, link: str, data: bytes, source: int, destination: int, waited_s: float = 0.0) -> None:
         self.link = link
@@ -157,6 +159,7 @@ class DhcpReceived:
         self.destination = destination
         self.waited_s = waited_s
         self.is_astray = self.is_overloaded = False
+        self.repeater = b""
 
 
 @dataclass(slots=True, frozen=True)

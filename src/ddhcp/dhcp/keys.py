@@ -110,6 +110,12 @@ def canonical(key: bytes) -> bytes:
     return _HARDWARE + key[1:] if key and key[0] == 4 else key
 
 
+def on_other_hardware(key: bytes) -> bytes:
+    """Return the other key that a client identifier can have: the usual one counts as distinct on another chaddr."""
+    kind = key[:1]
+    return _USUAL_ID + key[1:] if kind == _CLIENT_ID else _CLIENT_ID + key[1:] if kind == _USUAL_ID else key
+
+
 # --- reading ----------------------------------------------------------------------------------------
 
 

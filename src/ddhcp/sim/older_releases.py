@@ -22,7 +22,7 @@ from ..core.events import Event
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
 # Fields that a hand-written constructor does not take, and an index that a policy builds for itself.
-_NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded", "hosts"))
+_NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded", "repeater", "hosts"))
 
 
 class _Api:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from ...dhcp import keys
 from ...primitives.identifiers import Address, ScopeNumber
 from ..identity.peer import Peer
 from ..policy import Reservation
 from ..state.lease import Lease
 from ..state.relation import Relation, relation
+
+_MAC_SIZE: Final = 6
 
 
 class Applicant:
@@ -38,17 +43,32 @@ class Applicant:
         """Return how this client relates to the client of ``lease``."""
         return relation(lease, self.key, self.chaddr)
 
+    def answers_as(self, mac: bytes, address: Address) -> bool:
+        """Return whether a probe of ``address`` that ``mac`` has answered can have found this client itself."""
+        return self.chaddr[: len(mac)] == mac
+
+    def is_found_using(self, lease: Lease) -> bool:
+        """Return whether an address is withheld only because this client has answered a probe."""
+        return keys.is_conflict(lease.identity) and self.answers_as(lease.chaddr[:_MAC_SIZE], lease.address)
+
 
 class ClientRequest(Applicant):
     """A client's request to this node: a DHCPv4 message, or one step of an IA of a DHCPv6 message."""
 
-    __slots__ = ("in_use", "is_discover", "is_selecting", "requested", "xid")
+    __slots__ = ("in_use", "is_discover", "is_selecting", "repeater", "requested", "xid")
 
     xid: int  # together with ``chaddr``, it matches a peer's reply to this request
     in_use: Address  # the address that the client says it is using, or 0
     requested: Address | None  # the address that it would like to have, or declines
     is_discover: bool  # it wants an offer
     is_selecting: bool  # it accepts an offer
+    repeater: bytes  # the source of its frame, if a Wi-Fi repeater has put its own MAC address there; else b""
+
+    def answers_as(self, mac: bytes, address: Address) -> bool:
+        # A repeater answers for all devices behind it, so it stands for this one only at the client's own address.
+        is_reserved = self.reservation is not None and self.reservation.address == address
+        is_own = is_reserved or address == self.in_use or address == self.requested
+        return (is_own and mac == self.repeater) or super().answers_as(mac, address)
 
     def name(self) -> bytes:
         """Return the client's raw host name, b"" if it sent none."""

@@ -20,12 +20,11 @@ from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.relation import has_hardware, is_used_by
+from ..state.relation import OTHER_IDENTIFIER, has_hardware
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
 
-_MAC_SIZE: Final = 6
 _T2_SHARE: Final = 0.875  # of a lease (RFC 2131 4.4.5)
 SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
 
@@ -86,6 +85,9 @@ class Probes(Protocol):
 
     def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP, whose answers name the device."""
+
+    def can_ping_scope(self, scope: ScopeNumber) -> bool:
+        """Return whether a scope is behind a relay, and its addresses can be probed by ICMP echo."""
 
     def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe, b"" if none did, or None without a probe."""
@@ -188,8 +190,11 @@ class Eligibility(Component):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
         if holder.state is KEPT and leases.is_reserved(address):
             return Refusal.NOT_AVAILABLE  # excluded since it was leased
-        if (is_own and client.relation_to(holder).has_same_hardware) or self._is_same_host(client, holder):
+        found = client.relation_to(holder)
+        if is_own and found.has_same_hardware:
             return None
+        if self._is_same_host(client, holder):
+            return self._check_guest(client, holder, occasion, now) if found is OTHER_IDENTIFIER else None
         if client.peer is not None:
             # The REQUEST that follows a lookup is matched by hardware address alone.
             return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
@@ -198,8 +203,19 @@ class Eligibility(Component):
         # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
         return self._probe_refusal(client, address, now) if holder.state in HELD else None
 
+    def _check_guest(self, client: Applicant, holder: Lease, occasion: Occasion, now: float) -> Refusal | None:
+        """Tell a reserved host's next system from its containers, which ask while the host uses the address."""
+        if holder.state is not LEASED or occasion not in (OFFER, REBOOTING):
+            return None
+        responder = self._probes.responder(holder.address, now)
+        if responder is None and (
+            self._probes.can_probe_scope(client.scope) or self._probes.can_ping_scope(client.scope)
+        ):
+            return Refusal.UNPROBED
+        return Refusal.IN_USE if responder else None
+
     def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion) -> bool:
-        if is_used_by(holder, client.chaddr):
+        if client.is_found_using(holder):
             return True  # the client itself answered the probe
         # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer from a
         # replica that had not yet received the DECLINE.
@@ -259,7 +275,7 @@ class Eligibility(Component):
             return Refusal.UNPROBED
         # The client's own MAC may stand for another client behind it.
         is_shared = self._leases.taken_by(client.chaddr, client.scope) or client.relation_to(former).has_same_hardware
-        is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
+        is_itself = client.answers_as(responder, address) and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
 
     def _needs_probe(self, client: Applicant, address: Address, former: Lease | None, occasion: Occasion) -> bool:
@@ -280,7 +296,7 @@ class Eligibility(Component):
         responder = self._probes.responder(address, now)
         if responder is None and self._probes.can_probe_scope(client.scope):
             return Refusal.UNPROBED
-        return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
+        return Refusal.IN_USE if responder and not client.answers_as(responder, address) else None
 
     def _can_probe(self, client: Applicant) -> bool:
         is_enabled = self._context.config.policy.conflicts.probe is not Probe.NEVER

@@ -123,16 +123,19 @@ class RecordMerger(Component):
 
     def _is_duplicate(self, ours: Lease, record: AddressRecord) -> bool:
         """Return whether two clients hold the address, rather than one record being stale."""
-        if (
-            ours.state is not LEASED
-            or record.state != wire.RECORD_LEASED
-            or relation(ours, record.identity, record.chaddr).owns
-        ):
+        if ours.state is not LEASED or record.state != wire.RECORD_LEASED or self._is_one_holder(ours, record):
             return False
         ahead = record.generation - self._leases.generation(record.address)
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
         return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+
+    def _is_one_holder(self, ours: Lease, record: AddressRecord) -> bool:
+        """Return whether a record names a lease's client, or another identity of the host that has it reserved."""
+        reservation = self._leases.plan.reservation(ours.address)
+        if reservation is None or not reservation.recognises(record.identity, record.chaddr):
+            return relation(ours, record.identity, record.chaddr).owns
+        return relation(ours, record.identity, record.chaddr, reservation).is_same_host
 
     def _is_still_in_use(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a running lease outranks a newer record.
@@ -148,7 +151,7 @@ class RecordMerger(Component):
             return is_found or _was_accepted_later(ours, record, now)
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
         is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
-        is_same_client = relation(ours, record.identity, record.chaddr).owns
+        is_same_client = self._is_one_holder(ours, record)
         if record.state == wire.RECORD_FREE:
             return is_confirmed or not (is_same_client and record.flags & wire.IS_RELEASED)
         is_dated = record.flags & wire.IS_CONFIRMED and not record.flags & wire.IS_AGE_OF_GRANT

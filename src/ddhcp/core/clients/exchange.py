@@ -37,7 +37,7 @@ class Exchange(ClientRequest):
         self.in_use = self.relay = NO_ADDRESS
         self.requested = None
         self.is_discover = self.is_selecting = self.is_unicast = False
-        self.relay_info = b""
+        self.relay_info = self.repeater = b""
         self.ipv6: Binding6 | None = None
         self.live_leases_seen = 0
 

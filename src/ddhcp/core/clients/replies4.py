@@ -102,7 +102,7 @@ class Exchange4(Exchange):
             return None if policy is None else self
         current = Exchange4(self._replies, self.request, policy, self.key, self.source, self.is_unicast)
         current.is_discover, current.is_selecting = self.is_discover, self.is_selecting
-        current.requested = self.requested
+        current.requested, current.repeater = self.requested, self.repeater
         return current
 
     def log_fields(self, address: Address) -> dict[str, object]:

@@ -7,7 +7,7 @@ from typing import Final
 from ...dhcp import keys
 from ...primitives.identifiers import Address
 from .lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, Lease
-from .relation import relation
+from .relation import OTHER_HARDWARE, relation
 
 MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
 
@@ -34,15 +34,32 @@ class ClientIndex:
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding, of any state."""
-        lease = self._by_identity.get(keys.canonical(identity))
-        if lease is not None:
-            if lease.state is KEPT:  # replicas and the store may bring a client's former address after its present one
-                several = self._several.get(keys.canonical(identity), {})
-                lease = next((each for each in several.values() if each.state is LEASED), lease)
-            duplicate = self._by_identity.get(keys.for_clone(identity, chaddr)) if lease.chaddr != chaddr else None
-            return lease if duplicate is None else duplicate
-        lease = self._by_chaddr.get(chaddr)
-        return lease if lease is not None and relation(lease, identity, chaddr).owns else None
+        lease = self._with_identifier(identity, chaddr)
+        if lease is not None and relation(lease, identity, chaddr) is OTHER_HARDWARE:
+            return self._by_identity.get(keys.for_clone(identity, chaddr), lease)
+        if lease is not None and lease.state in ASSIGNED:
+            return lease
+        latest = self._by_chaddr.get(chaddr)
+        if latest is None or not relation(latest, identity, chaddr).owns:
+            return lease
+        return latest if lease is None or latest.state in ASSIGNED else lease
+
+    def _with_identifier(self, identity: bytes, chaddr: bytes) -> Lease | None:
+        lease = self._with_key(identity)
+        if lease is not None and lease.state in ASSIGNED:
+            return lease
+        moved = self._with_key(keys.on_other_hardware(identity))
+        if moved is None or not relation(moved, identity, chaddr).owns:
+            return lease
+        return moved if lease is None or moved.state in ASSIGNED else lease
+
+    def _with_key(self, identity: bytes) -> Lease | None:
+        key = keys.canonical(identity)
+        lease = self._by_identity.get(key)
+        if lease is not None and lease.state is KEPT:
+            # Replicas and the store may bring a client's former address after its present one.
+            return next((each for each in self._several.get(key, {}).values() if each.state is LEASED), lease)
+        return lease
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[Address, Lease]:
         """Return all bindings with this identity or hardware address, by address."""

@@ -353,7 +353,9 @@ class LeaseTable(FreeAddresses):
                 clients.forget(lease)
                 if lease.was_renewed():
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
-                lease.identity, lease.chaddr, lease.hostname = identity, chaddr, b""
+                if lease.state not in HELD or not relation(lease, identity, chaddr).owns:
+                    lease.hostname = b""  # the same client does not repeat its name in a renewal
+                lease.identity, lease.chaddr = identity, chaddr
                 lease.granted_s, lease.held_until = 0, 0.0
                 lease.relay_info, lease.ipv6, lease.fqdn_flags = b"", None, -1
                 lease.renewed_at = -math.inf

@@ -51,7 +51,7 @@ def relation(lease: Lease | None, key: bytes, chaddr: bytes, reservation: Reserv
             return SAME_CLIENT
         if chaddr != keys.NO_CHADDR:
             return OTHER_IDENTIFIER if keys.has_identifier(held) and keys.has_identifier(key) else IDENTIFIER_OMITTED
-    elif held == key:
+    elif held == key or held == keys.on_other_hardware(key):
         return OTHER_HARDWARE
     return SAME_RESERVATION if reservation is not None and is_listed(lease, reservation) else UNRELATED
 

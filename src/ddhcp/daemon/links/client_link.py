@@ -15,6 +15,7 @@ from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
 from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps
 from .interfaces import Interface
+from .repeaters import Repeaters
 from .server_port import bind_server_port
 
 MAX_REPLY_BYTES = 9216  # with headers: the largest MTU of real Ethernets
@@ -56,6 +57,7 @@ class ClientSockets:
         self._ip_id = 0
         self._source: int | None = None
         self._unicast: dict[int, socket.socket] = {}
+        self._repeaters: Repeaters | None = None
         self.udp = _udp_socket(interface)
         try:
             self.shares_port = bind_server_port(self.udp, constants.SERVER_PORT)
@@ -66,6 +68,7 @@ class ClientSockets:
             raise
         try:
             self.raw.bind((interface.name, 0))
+            self._repeaters = Repeaters(interface.name) if interface.mac else None
         except OSError:
             self.close()
             raise
@@ -101,6 +104,8 @@ class ClientSockets:
         events: list[DhcpReceived] = []
         for descriptor in self.descriptors:
             events += self._receive_from(descriptor)
+        if events and self._repeaters is not None:
+            self._repeaters.annotate(events)
         return events
 
     def _receive_from(self, descriptor: int) -> list[DhcpReceived]:
@@ -174,6 +179,8 @@ class ClientSockets:
         """Close the client interface's sockets."""
         for each in (self.udp, self.raw, *self._unicast.values()):
             each.close()
+        if self._repeaters is not None:
+            self._repeaters.socket.close()
 
 
 def _udp_socket(interface: Interface) -> socket.socket:

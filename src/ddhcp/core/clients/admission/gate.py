@@ -73,7 +73,9 @@ class Admission(Component):
         if policy is None or reason:
             self._replies.ignore(request, link.name, reason, now)
             return None
-        return Exchange4(self._replies, request, policy, key, event.source, is_unicast)
+        exchange = Exchange4(self._replies, request, policy, key, event.source, is_unicast)
+        exchange.repeater = event.repeater
+        return exchange
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
         arrivals, plan = self._decisions.arrivals, self._leases.plan

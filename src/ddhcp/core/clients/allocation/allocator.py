@@ -51,7 +51,7 @@ class Allocator(Component):
         """
         lease = self.lease_of(exchange, now)
         if lease is not None:
-            refusal = self._refusal(exchange, lease.address, now)
+            refusal = self.refusal(exchange, lease.address, now)
             if refusal is None:
                 return lease.address
             if refusal is Refusal.UNPROBED:
@@ -96,9 +96,10 @@ class Allocator(Component):
 
     def is_grantable(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether this node may offer ``address`` to the client now."""
-        return self._refusal(exchange, address, now) is None
+        return self.refusal(exchange, address, now) is None
 
-    def _refusal(self, exchange: Exchange, address: Address, now: float) -> Refusal | None:
+    def refusal(self, exchange: Exchange, address: Address, now: float) -> Refusal | None:
+        """Return why this node may not offer ``address`` to the client now, or None if it may."""
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         return self._eligibility.refusal(exchange, address, OFFER, now)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from ....primitives.identifiers import NO_ADDRESS, Address
+from ...bindings.eligibility import Refusal
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, DECLINED
-from ...state.relation import is_used_by
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
 from .address_search import PROBE_PENDING, Resumption
@@ -47,16 +47,23 @@ class Offers(Component):
 
     def offer_reserved(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Offer a client its reserved address. Returns False if this node cannot grant it."""
-        is_grantable = self._allocator.is_grantable(exchange, address, now)
-        if is_grantable:
+        refusal = self._allocator.refusal(exchange, address, now)
+        if refusal is None:
             self._offer(exchange, address, now)
-        return is_grantable
+        elif refusal is Refusal.UNPROBED:
+            then = self._exchanges.continuation(exchange, partial(self._on_reserved_probed, address))
+            self._conflicts.probe(exchange, address, now, then)
+        return refusal is None or refusal is Refusal.UNPROBED
+
+    def _on_reserved_probed(self, address: Address, exchange: Exchange, now: float) -> None:
+        if not self.offer_reserved(exchange, address, now):
+            self.offer_own(exchange, now)
 
     def accepts_remote(self, exchange: Exchange, address: Address) -> bool:
         """Return whether an address that a peer has confirmed or lent is valid for the client."""
         lease = self._leases.at(address)
         # A replica that cannot commit has missed the DECLINE.
-        is_declined = lease is not None and lease.state is DECLINED and not is_used_by(lease, exchange.chaddr)
+        is_declined = lease is not None and lease.state is DECLINED and not exchange.is_found_using(lease)
         return not is_declined and self._allocator.is_valid_for(address, exchange)
 
     def offer_remote(self, exchange: Exchange, address: Address, now: float, *, is_held: bool) -> None:

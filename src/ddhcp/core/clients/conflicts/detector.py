@@ -82,7 +82,8 @@ class ConflictDetector(Component):
         """Return whether a probed address may be offered; quarantine it if another device answered."""
         responder_mac = self._probes.responder(address, now)
         if responder_mac and not (
-            responder_mac == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
+            exchange.answers_as(responder_mac, address)
+            and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
         ):
             self._quarantine(address, responder_mac, now)
             return False
@@ -102,7 +103,7 @@ class ConflictDetector(Component):
         if responder_mac is None and self.can_probe(exchange):
             self.probe(exchange, address, now, then)
             return None
-        if responder_mac and responder_mac != exchange.mac:
+        if responder_mac and not exchange.answers_as(responder_mac, address):
             self._termination.quarantine_conflict(address, responder_mac, now)
             return False
         return True
@@ -169,7 +170,7 @@ class ConflictDetector(Component):
         responder_mac = self._probes.responder(lease.address, now)
         if not responder_mac or self._is_certain(exchange, lease):
             return False
-        return exchange.relation_to(lease).has_same_hardware or responder_mac != exchange.mac
+        return exchange.relation_to(lease).has_same_hardware or not exchange.answers_as(responder_mac, lease.address)
 
     def separate(self, exchange: Exchange, lease: Lease) -> None:
         """Give a client a key of its own if it shares its identifier with the other machine that holds ``lease``."""

@@ -1,0 +1,62 @@
+"""Learn which DHCPv4 clients are behind a Wi-Fi repeater that puts its own MAC address into their frames.
+
+Such a repeater also answers ARP for them. A UDP socket does not tell a frame's source, so a packet socket gets the
+headers of those frames whose source is not their chaddr.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from typing import Final
+
+from ...core.events import DhcpReceived
+from ...dhcp.constants import SERVER_PORT
+from .datagrams import Slots
+from .taps import BYTE, HALF, WORD, open_tap
+
+MAX_REMEMBERED: Final = 1024  # messages; one that is forgotten counts as sent without a repeater
+_BATCH: Final = 64
+_ETH_P_IP: Final = 0x0800
+_DHCP_AT: Final = 28  # after an IPv4 header without options, and UDP's
+_CHADDR_AT: Final = 28
+_HEAD_SIZE: Final = _CHADDR_AT + 6  # with xid and chaddr, it tells one message from another
+_SOURCE_MAC: Final = struct.Struct("12x6s2x")  # struct sockaddr_ll
+_FROM_CLIENTS: Final = (
+    (BYTE, 9, int(socket.IPPROTO_UDP), True),
+    (HALF, 22, SERVER_PORT, True),
+    (BYTE, 0, 0x45, True),
+    (WORD, _DHCP_AT + 24, 0, True),  # giaddr
+)
+
+
+class Repeaters:
+    """The sources of the latest such frames on an Ethernet. Raises OSError."""
+
+    def __init__(self, name: str) -> None:
+        size, chaddr_at = _DHCP_AT + _HEAD_SIZE, _DHCP_AT + _CHADDR_AT
+        self.socket = open_tap(
+            name, _FROM_CLIENTS, size, sees_outgoing=False, protocol=_ETH_P_IP, unless_source_at=chaddr_at
+        )
+        self._slots = Slots(_BATCH, size, _SOURCE_MAC.size)
+        self._sources: dict[bytes, bytes] = {}
+
+    def annotate(self, events: list[DhcpReceived]) -> None:
+        """Name the repeater in those messages that came through one."""
+        if len(self._sources) >= MAX_REMEMBERED:
+            self._sources.clear()
+        self._read()
+        if self._sources:
+            for event in events:
+                event.repeater = self._sources.pop(event.data[:_HEAD_SIZE], b"")
+
+    def _read(self) -> None:
+        for _ in range(MAX_REMEMBERED // _BATCH):
+            try:
+                count = len(self._slots.receive(self.socket.fileno()))
+            except OSError:  # the interface went down, which netlink reports too
+                return
+            for index, source in enumerate(self._slots.socket_addresses(count, _SOURCE_MAC) if count else []):
+                self._sources[self._slots.datagram(index, _DHCP_AT + _HEAD_SIZE)[_DHCP_AT:]] = source[0]
+            if count < _BATCH:
+                return
