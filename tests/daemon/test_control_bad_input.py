@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from ddhcp.control_protocol.protocol import MAX_REQUEST, Command, Request
 from ddhcp.daemon.control_socket.server import ACCEPT_PAUSE_S, MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
+from ddhcp.daemon.runtime.budgets import ANSWERS, REQUESTS
 
 _LONG = bytes([Command.STATISTICS])
 _BUGGY = bytes([Command.STATISTICS_RESET])
@@ -166,7 +167,8 @@ def test_an_oversized_request_is_rejected(server: Server) -> None:
         assert server.read(client) == b"error: request longer than %d bytes\n" % MAX_REQUEST
 
 
-def test_the_listener_is_not_polled_at_the_connection_limit(server: Server) -> None:
+def test_the_listener_is_not_polled_at_the_connection_limit(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ANSWERS, "_most", 1 << 30)
     with contextlib.ExitStack() as stack:
         deaf = [stack.enter_context(server.connect()) for _ in range(MAX_CONNECTIONS)]
         for client in deaf:
@@ -248,3 +250,30 @@ def test_close_does_not_remove_another_daemons_socket(make_server: Callable[[Pat
     third = make_server(path)
     second.close()
     assert third.ask(_GOOD) == b"blocks\n"
+
+
+def test_answers_that_nobody_reads_hold_no_more_than_their_budget(server: Server) -> None:
+    with contextlib.ExitStack() as stack:
+        for _ in range(8):
+            stack.enter_context(server.connect()).send(_LONG)
+            server.turn()
+        assert b"limited to 32 MiB together" in server.ask(_LONG)
+        assert server.ask(_GOOD) == b"blocks\n"
+    assert len(server.ask(_LONG)) == 4_000_000
+
+
+def test_a_request_beyond_the_budget_is_read_to_its_end_and_refused(server: Server) -> None:
+    def upload() -> bytes:
+        with server.connect() as client:
+            for part in (b'@{"command": "status"}', *[b" " * 10_000] * 100):
+                client.sendall(part)
+                server.turn()
+            client.shutdown(socket.SHUT_WR)
+            return server.read(client)
+
+    REQUESTS.hold(server, MAX_REQUEST)
+    try:
+        assert b"limited to 16 MiB together" in upload()
+    finally:
+        REQUESTS.release(server)
+    assert upload() == b"error: no JSON\n"

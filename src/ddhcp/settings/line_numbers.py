@@ -8,10 +8,14 @@ from collections.abc import Mapping
 
 Place = tuple[str | int, ...]
 
+# The repeated groups are possessive, or the engine would take some 100 bytes for each character of a string.
 TOKEN = re.compile(
     r"""
     (?P<comment>\#[^\n]*)
-  | (?P<text>"{3}(?:\\.|[^\\])*?"{3,5} | '{3}.*?'{3,5} | "(?:\\.|[^"\\\n])*" | '[^'\n]*')
+  | (?P<text>
+        "{3}(?>\\.|[^"\\]+|"(?!""))*+"{3,5} | '{3}.*?'{3,5} | "(?!"")(?>\\.|[^"\\\n]+)*+" | '(?!'')[^'\n]*'
+    )
+  | (?P<unclosed>["'])
   | (?P<bare>[A-Za-z0-9_-]+)
   | (?P<newline>\n)
   | (?P<space>[ \t\r]+)

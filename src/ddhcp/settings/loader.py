@@ -12,11 +12,12 @@ from .bounded_read import read_bounded
 from .dhcp import RESERVATION
 from .families import read_fields
 from .line_numbers import line_of, lines_of_keys
-from .options import OPTIONS, code_of, is_option
+from .options import MAX_OPTIONS, OPTIONS, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
 from .suggestions import misplaced_setting_hint, unknown_key_message
-from .toml_syntax import MAX_KEY_PARTS, decode, line_of_long_key, syntax_hint
+from .toml_limits import FILE, Size, TooLarge, check_limits
+from .toml_syntax import decode, syntax_hint
 from .value_types import BadValue, excerpt, toml_key
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
@@ -76,7 +77,7 @@ class _Reader:
 
     def _setting(self, setting: Setting[object], value: object, at: Place) -> None:
         self.settings.given[setting.key] = self._read(setting, value, at)
-        if setting.kind is OPTIONS and isinstance(value, dict):
+        if setting.kind is OPTIONS and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
             for name in filter(is_option, value):
                 line = line_of(self._lines, (*at, name))
                 self.settings.sources[f"{setting.key}.{code_of(name)}"] = f"{self._source}:{line}"
@@ -84,7 +85,7 @@ class _Reader:
 
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
         """Convert the setting at TOML path ``at``. If it is invalid, record the error and return the default."""
-        if setting.kind is OPTIONS and isinstance(value, dict):
+        if setting.kind is OPTIONS and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
             misplaced = {name: hint for name in value if not is_option(name) and (hint := misplaced_setting_hint(name))}
             self.problems += [Problem(hint, (*at, name)) for name, hint in misplaced.items()]
             value = {name: given for name, given in value.items() if name not in misplaced}
@@ -111,7 +112,7 @@ class _Reader:
 
     def _entry(self, entries: Entries, table: Mapping[str, object], place: Place) -> Entry:
         known = {setting.name: setting for setting in (*entries.settings, *entries.profile)}
-        if unknown := [name for name in table if name not in known]:
+        if unknown := [name for name in table if name not in known][:MAX_COLLECTED]:
             self.problems += [Problem(unknown_key_message(name, entries.name), (*place, name)) for name in unknown]
             table = {name: value for name, value in table.items() if name in known}
         values = read_fields(known, table, lambda setting, value, name: self._read(setting, value, (*place, name)))
@@ -130,7 +131,7 @@ def load(path: Path) -> Settings:
     return parse(data, str(path))
 
 
-def parse(data: bytes, source: str) -> Settings:
+def parse(data: bytes, source: str, size: Size = FILE) -> Settings:
     """Parse the content of the configuration file named ``source``. Raises ``SettingsError``."""
     import tomllib  # lazy, for faster startup without a file
 
@@ -139,11 +140,12 @@ def parse(data: bytes, source: str) -> Settings:
     except UnicodeDecodeError as error:
         line = data[: error.start].count(b"\n") + 1
         raise SettingsError([f"{source}:{line}: this is not UTF-8 text; save the file as UTF-8"]) from None
-    if (number := line_of_long_key(text)) is not None:
-        raise SettingsError([f"{source}:{number}: a key has more than {MAX_KEY_PARTS} parts; put text in quotes"])
     try:
+        check_limits(text, size)
         table = tomllib.loads(text)
-    except (ValueError, RecursionError) as error:
+    except TooLarge as error:
+        raise SettingsError([f"{source}:{error.line}: {error}"]) from None
+    except ValueError as error:
         raise SettingsError([_syntax_error(error, source, text)]) from None
     lines = lines_of_keys(text)
     reader = _Reader(source, lines)
@@ -210,8 +212,6 @@ def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str
 
 def _syntax_error(error: Exception, source: str, text: str) -> str:
     """Describe a TOML syntax error and suggest a fix."""
-    if isinstance(error, RecursionError):
-        return f"{source}: values are nested too deeply"
     reason, number = str(error), 0
     if found := _AT_LINE.fullmatch(reason):
         reason, number = found[1], int(found[2])

@@ -16,6 +16,7 @@ from .addresses6 import by_family, read_ipv6
 from .value_types import BadValue, excerpt
 
 MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
+MAX_OPTIONS = 1024  # in one table; each unknown name costs a search for a similar one
 OPT_NTP = 42
 DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
 IPV6_PART = 0x100  # a table keeps those under the code plus this, so that each family is inherited on its own
@@ -78,6 +79,8 @@ def read_table(value: object, read_option: Callable[[str, object], dict[int, byt
     """Convert a TOML table of options. Raises :class:`~.value_types.BadValue` with all of its errors."""
     if not isinstance(value, dict):
         raise BadValue(f"{excerpt(value)} is not a table of options")
+    if len(value) > MAX_OPTIONS:
+        raise BadValue(f"has {len(value)} options; at most {MAX_OPTIONS} are possible")
     options: dict[int, bytes] = {}
     wrong: list[BadValue] = []
     for name, given in value.items():

@@ -16,6 +16,7 @@ from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
 from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
+from .expansion import expansion_problems
 from .families import has_dhcp6, has_options6, networks4
 from .option_match import conditions, exact_ports, port_conditions
 from .options import IPV6_PART, ipv4_part
@@ -25,6 +26,9 @@ from .value_types import did_you_mean
 T = TypeVar("T")
 _Result = tuple[core.Policy | None, list[Problem]]
 
+_MAX_HINTS = 50  # each costs a comparison with every class
+_EMPTY_PROFILE = core.Profile()  # most reservations share it, since a profile is larger than the rest of one
+_PROFILE_KEYS = frozenset(each.name for each in (*dhcp.RESERVATION.profile, dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6))
 _IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
@@ -106,7 +110,9 @@ def pool_problems(
 
 
 def _read(settings: Settings) -> _Result:
-    problems: list[Problem] = []
+    problems = expansion_problems(settings)
+    if problems:
+        return None, problems
 
     def all_of(entries: Entries, make: Callable[[Entry], T]) -> tuple[T, ...]:
         made = []
@@ -236,8 +242,11 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
     def require_names(given: Iterable[str], place: tuple[str | int, ...]) -> None:
         for name in given:
             if name not in known:
-                hint = did_you_mean(name, known) or f"; there are {', '.join(known)}"
+                hint = ""
+                if len(problems) < _MAX_HINTS:
+                    hint = did_you_mean(name, known) or f"; there are {', '.join(known[:_MAX_HINTS])}"
                 problems.append(Problem(f"no class {name} is defined before this{hint}", place))
+                break
 
     def require(entry: Entry, *given: Setting[tuple[str, ...]]) -> None:
         for setting in given:
@@ -275,6 +284,8 @@ def _overlapping(settings: Settings) -> list[Problem]:
 
 
 def _profile(entry: Entry) -> core.Profile:
+    if entry.values.keys().isdisjoint(_PROFILE_KEYS):
+        return _EMPTY_PROFILE
     lease_s = entry.get(dhcp.LEASE_TIME) if entry.has(dhcp.LEASE_TIME) else None
     return _make_profile(
         lambda setting: entry.get(setting), lease_s, entry.get(dhcp.OWN_OPTIONS), entry.get(dhcp.OWN_OPTIONS6)

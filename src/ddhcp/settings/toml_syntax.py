@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import io
 import re
 import unicodedata
 from collections.abc import Callable, Collection
@@ -20,8 +21,6 @@ _ENCODINGS = (
 _UNICODE_SPACES = dict.fromkeys("\u00a0\u2002\u2003\u2009\u202f\u3000", " ")
 _UNICODE_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # zero-width characters
 _UNICODE_SPACE = re.compile(f"[{''.join(_UNICODE_SPACES)}]")
-MAX_KEY_PARTS = 16  # far more than any setting has; tomllib takes time by the square of their number
-_MANY_DOTS = re.compile(rf"(?:\.[^.\n]*+){{{MAX_KEY_PARTS}}}")
 _STATEMENT = re.compile(r"\s*([\w.\-]+)\s*=\s*(.*?)\s*(?:#.*)?")
 
 
@@ -31,28 +30,18 @@ def decode(data: bytes) -> str:
     if encoding is None:  # without a BOM, detect UTF-16 by the zero byte of the first ASCII character
         encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
     text = unicodedata.normalize("NFC", data.decode(encoding)).replace("\r\n", "\n").replace("\r", "\n")
-    return TOKEN.sub(_plain_space, text) if _UNICODE_SPACE.search(text) else text
+    return _with_plain_spaces(text) if _UNICODE_SPACE.search(text) else text
 
 
-def _plain_space(found: re.Match[str]) -> str:
+def _with_plain_spaces(text: str) -> str:
     """Replace Unicode spaces between keys and values, as pasted from web pages."""
-    return _UNICODE_SPACES.get(found.group(), found.group()) if found.lastgroup == "sign" else found.group()
-
-
-def line_of_long_key(text: str) -> int | None:
-    """Return the line of the first dotted key with more than ``MAX_KEY_PARTS`` parts, if there is one."""
-    dots = 0
-    for found in TOKEN.finditer(text) if _MANY_DOTS.search(text) else ():
-        token = found.group()
-        if token in ("'", '"') or (token == '""' and text.startswith('"', found.end())):
-            break  # an unclosed string, at which the parser stops too
-        if token == ".":
-            dots += 1
-        elif found.lastgroup in ("sign", "newline"):
-            dots = 0
-        if dots >= MAX_KEY_PARTS:
-            return text.count("\n", 0, found.start()) + 1
-    return None
+    plain = io.StringIO()  # re.sub would hold an object for every token
+    for found in TOKEN.finditer(text):
+        plain.write(_UNICODE_SPACES.get(found.group(), found.group()))
+        if found.lastgroup == "unclosed":  # the parser stops here
+            plain.write(text[found.end() :])
+            break
+    return plain.getvalue()
 
 
 def _quotes(line: str) -> str:

@@ -11,7 +11,9 @@ from functools import partial
 from pathlib import Path
 
 from ...console.errors import StartError
-from ...control_protocol.protocol import ERROR_PREFIX, Command, Request, parse_request, request_is_complete
+from ...control_protocol.json_limits import count_values
+from ...control_protocol.protocol import ERROR_PREFIX, MAX_REQUEST, Command, Request, parse_request, request_is_complete
+from ..runtime.budgets import ANSWERS, REQUESTS, VALUE_BYTES, OverBudget
 from ..runtime.deferred import Deferred
 from .peer_user import user_of
 
@@ -29,7 +31,36 @@ class _Connection:
     def __init__(self, until: float) -> None:
         self.until = until
         self.received = bytearray()
+        self.refusal: OverBudget | None = None
         self.answer: memoryview | None = None
+        self.is_deferred = False
+
+    def receive(self, data: bytes) -> None:
+        """Keep a part of the request. That of a refused one is dropped: a client reads only after it has sent all."""
+        if self.refusal is None:
+            try:
+                REQUESTS.hold(self, len(self.received) + len(data))
+                self.received += data
+            except OverBudget as refusal:
+                self.refusal, self.received = refusal, bytearray()
+
+    def take_request(self) -> Request:
+        """Parse what was received. Raises ValueError or :class:`OverBudget`."""
+        if self.refusal is not None:
+            raise self.refusal
+        data, self.received = bytes(self.received), bytearray()
+        if data[0] == Command.JSON and len(data) <= MAX_REQUEST:
+            REQUESTS.hold(self, len(data) + VALUE_BYTES * count_values(data[1:]))
+        return parse_request(data)
+
+    def set_answer(self, answer: bytes) -> None:
+        """Keep the answer to send, or a refusal if others fill the budget."""
+        REQUESTS.release(self)
+        try:
+            ANSWERS.hold(self, len(answer))
+        except OverBudget as refusal:
+            answer = _error_response(OverBudget(f"the command has run, but {refusal}"))
+        self.answer = memoryview(answer)
 
 
 class ControlSocket:
@@ -123,16 +154,17 @@ class ControlSocket:
         try:
             if connection.answer is None:
                 data = sock.recv(_READ_BYTES)
-                connection.received += data
+                connection.receive(data)
                 if data and not request_is_complete(connection.received):
                     return
-                answer = self._respond(bytes(connection.received), sock)
+                answer = self._respond(connection, sock)
                 if isinstance(answer, Deferred):
-                    connection.until = now + MAX_DEFERRED_S
+                    connection.until, connection.is_deferred = now + MAX_DEFERRED_S, True
                     self._selector.unregister(sock)  # a half-closed socket is always readable
+                    answer.then(lambda _: REQUESTS.release(connection))  # the work may outlast its connection
                     answer.then(partial(self._on_answer, sock))
                     return
-                connection.answer = memoryview(answer)
+                connection.set_answer(answer)
                 self._selector.modify(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
             while connection.answer:
                 connection.answer = connection.answer[sock.send(connection.answer) :]
@@ -149,25 +181,26 @@ class ControlSocket:
         """Start sending a deferred response on a control connection."""
         connection = self._connections.get(sock)
         if connection is not None:
-            connection.answer = memoryview(
-                _error_response(answer) if isinstance(answer, Exception) else answer.encode()
-            )
+            connection.set_answer(_error_response(answer) if isinstance(answer, Exception) else answer.encode())
             self._selector.register(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
 
-    def _respond(self, data: bytes, sock: socket.socket) -> bytes | Deferred[str]:
-        if not data:
+    def _respond(self, connection: _Connection, sock: socket.socket) -> bytes | Deferred[str]:
+        if not connection.received and connection.refusal is None:
             return b""
         try:
-            request = parse_request(data)
+            request = connection.take_request()
             if request.command is Command.JSON:
                 request.arguments["by"] = user_of(sock)
             answer = self._answer(request)
-        except ValueError as error:
+        except (ValueError, OverBudget) as error:
             return _error_response(error)
         return answer if isinstance(answer, Deferred) else answer.encode()
 
     def _close_connection(self, sock: socket.socket) -> None:
-        del self._connections[sock]
+        connection = self._connections.pop(sock)
+        ANSWERS.release(connection)
+        if not connection.is_deferred:
+            REQUESTS.release(connection)
         with contextlib.suppress(KeyError):  # not registered while its response is deferred
             self._selector.unregister(sock)
         sock.close()

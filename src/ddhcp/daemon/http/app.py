@@ -15,6 +15,7 @@ from starlette.routing import Route
 
 from ..api.arguments import RequestError
 from ..api.request_queue import Busy
+from ..runtime.budgets import OverBudget
 from . import metrics
 from .endpoint import Endpoint
 from .event_stream import EventStreams
@@ -54,7 +55,17 @@ def make_app(
         Route(PREFIX + EVENT_STREAM, streams.handle),
         *(Route(PREFIX + each.pattern, partial(_dispatch, queries, each), methods=[each.method]) for each in ENDPOINTS),
     ]
-    handled = (ValueError, Busy, Unavailable, TooLarge, TimeoutError, ClientDisconnect, HTTPException, Exception)
+    handled = (
+        ValueError,
+        Busy,
+        OverBudget,
+        Unavailable,
+        TooLarge,
+        TimeoutError,
+        ClientDisconnect,
+        HTTPException,
+        Exception,
+    )
     return Starlette(routes=routes, exception_handlers=dict.fromkeys(handled, partial(_on_error, report)))
 
 
@@ -123,7 +134,7 @@ async def _on_error(report: Callable[[Exception], None], request: Request, error
         case ValueError():
             kind = error.kind if isinstance(error, RequestError) else "conflict"
             return error_response(_STATUS_CODES[kind], kind, str(error))
-        case Busy() | Unavailable():
+        case Busy() | OverBudget() | Unavailable():
             return error_response(503, "busy", str(error), {"retry-after": "1"})
         case TooLarge():
             return error_response(413, "too-large", str(error))

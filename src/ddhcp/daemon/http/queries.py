@@ -68,6 +68,7 @@ class Queries:
         self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Object]]] = {}
         self._samples: deque[Object] = deque(maxlen=SAMPLES)
         self._scan_slots = asyncio.Semaphore(MAX_SCANS)
+        self._listing_hosts = asyncio.Lock()  # a list of all takes 1 kB for each, so one is built at a time
         self._scans = 0  # running or queued
 
     async def command(self, command: str, /, **arguments: object) -> Object:
@@ -143,6 +144,12 @@ class Queries:
 
     async def hosts(self, about: str | None = None) -> list[Object]:
         """Return the reservations in force: all, or those ``about`` an address, device or name."""
+        if about is not None:
+            return await self._hosts(about)
+        async with self._listing_hosts:
+            return await self._hosts(None)
+
+    async def _hosts(self, about: str | None) -> list[Object]:
         hosts, skip = [], 0
         while True:
             page = await self.command("reservations", skip=skip, about=about, limit=ROWS_PER_STEP)

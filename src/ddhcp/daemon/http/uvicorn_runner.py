@@ -18,6 +18,7 @@ from ..logs.recent import RecentEvents
 from .acceptor import Acceptor
 from .access import Access
 from .app import make_app
+from .budgeting import within_budgets
 from .connection import Connection
 from .connection_limits import Evictable
 from .event_stream import EventStreams
@@ -81,7 +82,7 @@ class UvicornRunner:
         self._requests: Labelled = {}
         render_metrics = partial(exposition, histograms=histograms, requests=self._requests)
         app = RequestGuard(
-            make_app(self._queries, self._streams, render_metrics, report),
+            within_budgets(make_app(self._queries, self._streams, render_metrics, report)),
             names=names,
             check_host=check_host,
             access=access,

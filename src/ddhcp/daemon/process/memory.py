@@ -1,14 +1,17 @@
-"""Prepare the heap for serving, once the start is over."""
+"""Prepare the heap for serving, once the start is over, and return what management work leaves behind."""
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
 import gc
+import os
+from pathlib import Path
 
 from ...system import libc
 
 GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
+RECLAIM_AFTER_BYTES = 32 << 20  # of growth; a full collection pauses the daemon, so it must be rare
 
 
 def settle_heap() -> None:
@@ -16,8 +19,49 @@ def settle_heap() -> None:
 
     Packet handling creates no cycles, but its allocations trigger collections that would scan every lease.
     """
-    with contextlib.suppress(AttributeError):  # only glibc has it
-        libc.function("malloc_trim", ctypes.c_size_t)(0)
+    _trim()
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     gc.enable()
+    GARBAGE.watch()
+
+
+class Garbage:
+    """Collects by the size of the process.
+
+    Python collects by the number of new objects, so the few cycles that hold a refused request or a former
+    configuration could pile up without end.
+    """
+
+    def __init__(self) -> None:
+        self._least_bytes: int | None = None  # since the last collection
+
+    def watch(self) -> None:
+        """Measure growth from the present size."""
+        self._least_bytes = _resident_bytes()
+
+    def reclaim(self) -> None:
+        """Collect if the process has grown much. Call from any thread, before work that may take much memory."""
+        if self._least_bytes is None:
+            return
+        resident = _resident_bytes()
+        self._least_bytes = min(self._least_bytes, resident)
+        if resident - self._least_bytes > RECLAIM_AFTER_BYTES:
+            gc.collect()
+            _trim()
+            self.watch()
+
+
+GARBAGE = Garbage()
+
+
+def _resident_bytes() -> int:
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    except OSError:  # no /proc, or no free file descriptor
+        return 0
+
+
+def _trim() -> None:
+    with contextlib.suppress(AttributeError):  # only glibc has it
+        libc.function("malloc_trim", ctypes.c_size_t)(0)

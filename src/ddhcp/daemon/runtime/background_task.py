@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import threading
+import traceback
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ...system.gil import shorten_switch_interval
+from ..process.memory import GARBAGE
 from .deferred import Deferred
 from .exception_guard import Callback
 
@@ -31,8 +33,10 @@ class BackgroundTask(Generic[T]):
 
     def _run(self) -> None:
         try:
+            GARBAGE.reclaim()
             self._result = self._work()
         except BaseException as error:
+            _free_locals(error)
             self._error = error
         os.eventfd_write(self._done, 1)
 
@@ -42,6 +46,13 @@ class BackgroundTask(Generic[T]):
         if self._error is not None:
             raise self._error
         return self._result  # type: ignore[return-value]
+
+
+def _free_locals(error: BaseException | None) -> None:
+    """Free what failed work has built, such as a whole configuration, which the traceback would keep."""
+    while error is not None:
+        traceback.clear_frames(error.__traceback__)
+        error = error.__context__
 
 
 class BackgroundTasks:

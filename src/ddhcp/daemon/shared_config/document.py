@@ -16,6 +16,7 @@ from ...settings.line_numbers import Place, line_of
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
+from ...settings.toml_limits import SHARED
 from ...settings.toml_syntax import decode
 from ...settings.value_types import toml, toml_key
 from . import dual_stack, labels
@@ -49,7 +50,7 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     """
     import tomllib  # on demand: a daemon without a file starts faster
 
-    settings = parse(text.encode(), source)
+    settings = parse(text.encode(), source, SHARED)
     ignored = [key for key in settings.given if key not in SCALARS and key not in _LISTS]
     for key in ignored:
         del settings.given[key]
@@ -70,6 +71,7 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
         return value
 
     values = _values(settings, as_written)
+    root.clear()  # building the policy takes the most memory
     inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
     try:
         combine(settings, Settings())

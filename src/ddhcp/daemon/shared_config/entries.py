@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any, Final
 
@@ -23,7 +22,8 @@ from ...settings.options import IPV6_PART
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
 from .change_log import Change
 from .dual_stack import has_parts
-from .records import CHANGE, IPV6, LABEL, MAX_ENTRIES, ORDER, Record, Values
+from .parse_cache import ParseCache
+from .records import CHANGE, IPV6, LABEL, ORDER, Record, Values
 
 OPTION: Final = f"{dhcp.GLOBAL_OPTIONS.key}."
 OPTION6: Final = f"{dhcp.GLOBAL_OPTIONS6.key}."
@@ -95,7 +95,7 @@ def keys_of(table: Entries, values: Values) -> list[str]:
     return sorted(keys, key=lambda key: (positions.get(key, len(positions)), key))
 
 
-@lru_cache(maxsize=MAX_ENTRIES)
+@ParseCache
 def parse(key: str, value: str) -> Any:
     """Parse a shared configuration value from JSON. The result is cached, so do not modify it. Raises ValueError."""
     try:

@@ -13,6 +13,7 @@ from ...console.errors import StartError
 from ...core import Node, NodeConfig
 from ...settings import Settings, raise_problems, schema
 from ..runtime.deferred import Deferred, settled
+from ..runtime.one_at_a_time import OneAtATime
 from . import change_log, entries, labels
 from .change_log import Origin
 from .host_index import HostIndex
@@ -73,7 +74,7 @@ class ConfigManager:
         may_build_on_shared = is_sharing_enabled(local) and (self.shared.records or local[schema.WAIT_FOR_POLICY])
         if not may_build_on_shared:
             raise_problems(local, self.effective.stranded)
-        self._hosts: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)  # before and after the last change tried
+        self._hosts: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)  # of the current records and of a change
         self._own: OwnHosts | None = None
         self.save_error = ""
         self.on_change: Callable[[], None] = lambda: None
@@ -81,6 +82,7 @@ class ConfigManager:
     def start(self, runtime: Runtime) -> None:
         """Attach the shared configuration manager to the running daemon."""
         self.runtime = runtime
+        self.readers = OneAtATime(lambda work: self.runtime.background(work))  # for work on all records
         if self._file.set_aside is not None:
             runtime.log(logging.ERROR, "config-corrupt", {"set_aside": str(self._file.set_aside)})
 
@@ -277,6 +279,8 @@ class ConfigManager:
                     self._activate(outcome.effective)
                 answer = outcome.edit
         finally:
+            self._hosts = tuple(each for each in self._hosts if each.shared is self.shared)
+            entries.parse.prune(self.shared.values)
             _, result = self._queue.popleft()
             if self._queue:
                 self._run_next()

@@ -12,14 +12,17 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from functools import cached_property
+from itertools import accumulate, islice
 from json.encoder import encode_basestring_ascii as quoted
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ...primitives.digests import blake2b
+from ...settings.toml_limits import SHARED, separators_in
 from .stored_keys import from_stored, to_stored
 
 MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewhere are merged beyond this
+MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}  # of all entries, likewise
 MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
 # By which a version may be ahead of the clock. The limit moves, so no record can win forever. It leaves room for a node
@@ -27,6 +30,7 @@ MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
 MAX_AHEAD_S: Final = 3 << 30
 MAX_ANCESTORS: Final = 8  # authors in a record's version vector
 MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
+MAX_PREVIOUS_BYTES: Final = 8 << 20  # of replaced and removed entries; the change log has its own copies
 BUCKETS: Final = 64
 MAX_STEPS: Final = 32  # merges whose changed keys are remembered; an edit takes up to three
 CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the loser of two concurrent edits
@@ -38,9 +42,11 @@ ANNOTATIONS: Final = (CHANGE, LABEL)  # records for people, which do not affect 
 _NO_ENTRIES: Final = (CONFLICT, *ANNOTATIONS)
 _MAX_TIME: Final = 1 << 33
 _FORMAT: Final = 1
+_LINES_AT_ONCE: Final = 1024  # so that the uncompressed text is never in memory as a whole
 _NODE_ID_SIZE: Final = 8
 
 Values = Mapping[str, str]  # JSON text by key
+_Step = tuple[tuple[int, ...], tuple[str, ...]]
 Changes = Mapping[str, str | None]  # None removes the key
 
 
@@ -91,6 +97,7 @@ class _Index:
     edits: list[tuple[int, str, str]] = field(default_factory=list)  # version, author and key of edits, ascending
     tombstones: list[tuple[int, str]] = field(default_factory=list)  # version and key, ascending
     annotation_digests: list[int] = field(default_factory=lambda: [0] * BUCKETS)
+    sizes: dict[str, int] = field(default_factory=lambda: dict.fromkeys(MAX_SIZES, 0))  # of ``values``
 
     def copy(self) -> _Index:
         return _Index(*(getattr(self, each.name).copy() for each in fields(self)))
@@ -100,7 +107,7 @@ class _Index:
             if record.is_edit:
                 del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
             if is_entry(record.key):
-                self.values.pop(record.key, None)
+                self._count(self.values.pop(record.key, None), -1)
             else:
                 self._others(record).pop(record.key, None)
                 self._toggle_digest(record)
@@ -115,10 +122,16 @@ class _Index:
                 self.tombstones.append((record.version, record.key))
             elif is_entry(record.key):
                 self.values[record.key] = record.value
+                self._count(record.value, 1)
             else:
                 self._others(record)[record.key] = record
         self.edits.sort()
         self.tombstones.sort()
+
+    def _count(self, value: str | None, sign: int) -> None:
+        if value is not None:
+            self.sizes["bytes"] += sign * len(value)
+            self.sizes["values"] += sign * (1 + separators_in(value) - value.count('": '))
 
     def _others(self, record: Record) -> dict[str, Record]:
         if record.key.startswith(CHANGE):
@@ -139,7 +152,7 @@ class RecordMap:
 
     records: Mapping[str, Record]
     digests: tuple[int, ...] = (0,) * BUCKETS
-    steps: tuple[tuple[tuple[int, ...], tuple[str, ...]], ...] = field(default=(), compare=False, repr=False)
+    steps: tuple[_Step, ...] = field(default=(), compare=False, repr=False)
     _given_index: _Index | None = field(default=None, compare=False, repr=False)
 
     @cached_property
@@ -245,6 +258,9 @@ class RecordMap:
         is_dropped = any(value is not None and key not in result.records for key, value in changes.items())
         if is_dropped or len(result.values) > max(MAX_ENTRIES, len(self.values)):
             raise ValueError(f"the shared configuration is limited to {MAX_ENTRIES} entries; use local files for more")
+        for unit, most in MAX_SIZES.items():
+            if result._index.sizes[unit] > max(most, self._index.sizes[unit]):
+                raise ValueError(f"the shared configuration is limited to {most} {unit}; use local files for more")
         return result
 
     def merged(self, incoming: Iterable[Record]) -> RecordMap:
@@ -274,11 +290,34 @@ class RecordMap:
             digests[_bucket(record.key)] ^= _digest(record)
         if tuple(digests) == self.digests:
             return self
+        if any(records[key].previous for key in before if key in records):
+            _forget_old_values(records, index)
         step = self.digests, (*before, *(record.key for record in dropped))
-        return RecordMap(records, tuple(digests), (step, *self.steps)[:MAX_STEPS], index)
+        return RecordMap(records, tuple(digests), _latest_steps((step, *self.steps)), index)
 
 
 EMPTY: Final = RecordMap({})
+
+
+def _latest_steps(steps: tuple[_Step, ...]) -> tuple[_Step, ...]:
+    """Keep the newest steps. Knowing more changed keys than there can be records would save nothing."""
+    totals = list(accumulate(len(keys) for _, keys in steps[:MAX_STEPS]))
+    return steps[: min(MAX_STEPS, bisect_left(totals, MAX_RECORDS) + 1)]
+
+
+def _forget_old_values(records: dict[str, Record], index: _Index) -> None:
+    """Drop the oldest ``previous`` values beyond the limit. A rollback needs only those of the latest edit.
+
+    They are in no digest, so nodes need not agree about them.
+    """
+    excess = sum(map(len, filter(None, map(attrgetter("previous"), records.values())))) - MAX_PREVIOUS_BYTES
+    for version, _, key in index.edits:
+        if excess <= 0 or version == index.edits[-1][0]:
+            return
+        record = records[key]
+        if record.previous and is_entry(key):
+            excess -= len(record.previous)
+            records[key] = record._replace(previous=None)
 
 
 def is_plausible(record: Record, now: float) -> bool:
@@ -318,7 +357,11 @@ def _digest(record: Record) -> int:
 
 def encode(records: Iterable[Record]) -> bytes:
     """Serialise configuration records for disk or wire: a format number, then one JSON array per line, compressed."""
-    return zlib.compress("\n".join((str(_FORMAT), *map(_line, records))).encode(), zlib.Z_BEST_SPEED)
+    stream, lines = zlib.compressobj(zlib.Z_BEST_SPEED), map(_line, records)
+    parts = [stream.compress(str(_FORMAT).encode())]
+    while batch := list(islice(lines, _LINES_AT_ONCE)):
+        parts.append(stream.compress("\n".join(("", *batch)).encode()))
+    return b"".join((*parts, stream.flush()))
 
 
 def _line(record: Record) -> str:

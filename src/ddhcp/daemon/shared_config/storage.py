@@ -17,6 +17,7 @@ from ...console.errors import StartError
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
 
 MAX_APPENDED: Final = 1024  # records after the snapshot; more would slow the start, so a new snapshot is written
+MAX_APPENDED_BYTES: Final = 8 << 20  # likewise, uncompressed: a start holds them all
 _SECTION_START: Final = encode(())[:2]  # zlib's header
 
 
@@ -28,7 +29,7 @@ class ConfigFile:
         self.set_aside: Path | None = None  # where a corrupt file was moved
         self._saved: RecordMap | None = None  # None: the file may differ, or end in a part of a section
         self._size = 0  # of the file, as saved
-        self._appended = 0
+        self._appended = self._appended_bytes = 0
         self._lock = threading.Lock()
 
     def load(self) -> RecordMap:
@@ -73,8 +74,12 @@ class ConfigFile:
                 self._replace(self._path, saved)
 
     def _append(self, path: Path, shared: RecordMap, keys: set[str]) -> bool:
-        """Append the records of ``keys``. Returns False if the file is gone, or is not the one that was saved."""
-        data = encode(shared.records[key] for key in sorted(keys) if key in shared.records)
+        """Append the records of ``keys``. Returns False if the file is full, gone, or not the one that was saved."""
+        records = [shared.records[key] for key in sorted(keys) if key in shared.records]
+        self._appended_bytes += sum(len(each.value or "") + len(each.previous or "") for each in records)
+        if self._appended_bytes > MAX_APPENDED_BYTES:
+            return False
+        data = encode(records)
         try:
             descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
         except FileNotFoundError:
@@ -106,7 +111,7 @@ class ConfigFile:
             os.fsync(directory)
         finally:
             os.close(directory)
-        self._size, self._appended = len(data), 0
+        self._size, self._appended, self._appended_bytes = len(data), 0, 0
 
 
 def _replay(data: bytes) -> list[Record]:

@@ -7,7 +7,7 @@ import tomllib
 from ipaddress import IPv4Network
 from typing import Any
 
-from ...settings.toml_syntax import MAX_KEY_PARTS, line_of_long_key
+from ...settings.toml_limits import FILE, TooLarge, check_limits
 from ..model import NO_EQUIVALENT, ImportFailed
 from ..options import is_address
 from ..report import Location, Severity
@@ -24,10 +24,11 @@ _SWITCHES = {
 
 def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
     """Read Pi-hole's pihole.toml. Raises :class:`ImportFailed`."""
-    if (number := line_of_long_key(text)) is not None:
-        raise ImportFailed(f"{name} is damaged: a key in line {number} has more than {MAX_KEY_PARTS} parts")
     try:
+        check_limits(text, FILE)
         document = tomllib.loads(text)
+    except TooLarge as error:
+        raise ImportFailed(f"{name} is damaged: line {error.line}: {error}") from None
     except tomllib.TOMLDecodeError as error:
         raise ImportFailed(f"{name} is damaged: {error}") from None
     dhcp, dns, misc = (_table(document, key) for key in ("dhcp", "dns", "misc"))

@@ -47,7 +47,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
         ]
         return {"version": current.shared.version, "entries": rows, "left_out": len(keys) - len(rows)}
 
-    return config.manager.runtime.background(work)
+    return config.manager.readers.run(work)
 
 
 def set_entry(node: Node, config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:

@@ -9,6 +9,7 @@ import re
 from typing import Any, Final
 
 from ....settings import Setting
+from ....settings.toml_limits import SHARED, TooLarge, check_limits
 from ....settings.value_types import BOOLEAN, BadValue, ListOf, excerpt, toml
 
 _TOML_STARTS: Final = ("[", "{", '"')
@@ -57,6 +58,9 @@ def _toml_value(text: str) -> object:
     import tomllib  # on demand: a daemon without a file starts faster
 
     try:
+        check_limits(text, SHARED)
         return tomllib.loads(f"value = {text}")["value"]
-    except (ValueError, RecursionError):
+    except TooLarge as error:
+        raise BadValue(str(error)) from None
+    except ValueError:
         raise BadValue(f"{excerpt(text)} begins like a TOML value, but is none; check quotes and brackets") from None

@@ -39,7 +39,7 @@ async def handle(queries: Queries, request: Request) -> Response:
     if str(body.get("command")) in CHANGING and CALLER.get().name is None:
         return _refusal(401, "changes need a token from --http-token-file as the password", _CHALLENGE)
     services = body.get("service") or [SERVICE]
-    if not isinstance(services, list) or len(services) > MAX_SERVICES:
+    if not isinstance(services, list) or len(services) > MAX_SERVICES or services.count(SERVICE) > 1:
         return _json([reply(f'"service" must be a list such as ["{SERVICE}"]', result=Result.ERROR)])
     answer = await _answer(queries, body) if SERVICE in services else {}
     other = reply(f"forwarding socket is not configured for this server type; use {SERVICE}", result=Result.ERROR)

@@ -1,0 +1,94 @@
+"""Count the body of each request and of its response towards the daemon's budgets."""
+
+from __future__ import annotations
+
+from starlette.datastructures import Headers
+from starlette.exceptions import HTTPException
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from ...control_protocol.json_limits import count_values
+from ..runtime.budgets import ANSWERS, READERS_REQUESTS, REQUESTS, VALUE_BYTES, OverBudget
+from .access import CALLER
+from .kea import endpoint as kea
+from .middleware import SAFE_METHODS, error_response
+from .routes import HOSTS_CSV, PREFIX
+
+_CHUNK = 64 << 10  # bytes of a response that a connection buffers
+_VALUES_PER_ROW = 12  # of a CSV file, once it is read
+
+
+def within_budgets(app: ASGIApp) -> ASGIApp:
+    """Wrap an application that answers :class:`OverBudget`. The request's ``CALLER`` must be set."""
+
+    async def budgeted(scope: Scope, receive: Receive, send: Send) -> None:
+        exchange = _Exchange(scope, receive, send)
+        try:
+            await app(scope, exchange.receive, exchange.send)
+        finally:
+            exchange.release()
+
+    return budgeted
+
+
+class _Exchange:
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self._scope = scope
+        self._receive = receive
+        self._send = send
+        self._budget = REQUESTS if CALLER.get().has_write_token else READERS_REQUESTS
+        self._is_refused = False
+
+    def release(self) -> None:
+        self._budget.release(self)
+        ANSWERS.release(self)
+
+    async def receive(self) -> Message:
+        """Return the whole body in one message, once it is known to be safe to parse."""
+        if self._scope["method"] in SAFE_METHODS:  # their bodies are never parsed
+            return await self._receive()
+        announced, received = int(Headers(scope=self._scope).get("content-length", 0)), bytearray()
+        try:
+            has_more = True
+            while has_more:
+                self._budget.hold(self, max(announced, len(received)))
+                message = await self._receive()
+                if message["type"] != "http.request":
+                    return message
+                received += message.get("body", b"")
+                has_more = message.get("more_body", False)
+            body = bytes(received)
+        finally:
+            received.clear()  # an exception keeps this frame
+        self._budget.hold(self, len(body) + VALUE_BYTES * self._count_values(body))
+        return {"type": "http.request", "body": body}
+
+    def _count_values(self, body: bytes) -> int:
+        if self._scope["path"] == PREFIX + HOSTS_CSV:
+            return _VALUES_PER_ROW * max(body.count(b"\n"), body.count(b"\r"))
+        try:
+            return count_values(body)
+        except ValueError as error:
+            raise HTTPException(400, str(error)) from None
+
+    async def send(self, message: Message) -> None:
+        """Send a response in parts, so that it counts until the client has taken it."""
+        if message["type"] == "http.response.start":
+            await self._start(message)
+        elif not self._is_refused:
+            body, at = message.get("body", b""), 0
+            while len(body) - at > _CHUNK:
+                await self._send({**message, "body": body[at : at + _CHUNK], "more_body": True})
+                at += _CHUNK
+            await self._send({**message, "body": body[at:]})
+
+    async def _start(self, message: Message) -> None:
+        try:
+            ANSWERS.hold(self, int(Headers(raw=message["headers"]).get("content-length", 0)))
+        except OverBudget as refusal:
+            # A change has been made by now, and is reported as such. Kea's changes have short answers.
+            self._is_refused = self._scope["method"] in SAFE_METHODS or self._scope["path"] in kea.PATHS
+            if self._is_refused:
+                response = error_response(503, "busy", str(refusal), {"retry-after": "1"})
+                await response(self._scope, self._receive, self._send)
+                return
+        await self._send(message)

@@ -1,0 +1,46 @@
+"""Limit the bytes that management requests and their answers hold at once, over HTTP and the control socket."""
+
+from __future__ import annotations
+
+import threading
+from typing import Final
+
+from ..process.memory import GARBAGE
+
+FREE_BYTES: Final = 128 << 10  # never refused, so that status always works; the limits on connections bound their sum
+VALUE_BYTES: Final = 16  # what a value counts besides its text: parsed, many short values outweigh a few long ones
+
+
+class OverBudget(Exception):
+    """Others hold the bytes that a request or an answer needs."""
+
+
+class Budget:
+    """``most`` bytes for ``what``. One holder alone may exceed them, or a large list could never be sent."""
+
+    def __init__(self, what: str, most: int) -> None:
+        self._what = what
+        self._most = most
+        self._held: dict[object, int] = {}
+        self._lock = threading.Lock()
+
+    def hold(self, holder: object, size: int) -> None:
+        """Set the bytes that ``holder`` has. Raises :class:`OverBudget`, after which it has none."""
+        with self._lock:
+            self._held.pop(holder, None)
+            if size <= FREE_BYTES:
+                return
+            if self._held and sum(self._held.values()) + size > self._most:
+                raise OverBudget(f"{self._what} are limited to {self._most >> 20} MiB together; try again in a moment")
+            self._held[holder] = size
+        GARBAGE.reclaim()  # what earlier holders have left
+
+    def release(self, holder: object) -> None:
+        """Return all bytes of ``holder``."""
+        self.hold(holder, 0)
+
+
+# One of each, as they divide the memory of the process. Readers have their own, so they cannot keep a change out.
+REQUESTS: Final = Budget("requests in progress", 16 << 20)
+READERS_REQUESTS: Final = Budget("readers' requests in progress", 4 << 20)
+ANSWERS: Final = Budget("answers that are being sent", 32 << 20)
