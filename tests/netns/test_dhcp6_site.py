@@ -22,7 +22,7 @@ from ddhcp.dhcp6 import constants as c
 from ddhcp.settings.schema import MAX_CLIENT_INTERFACES
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node
-from support.clients6 import PROGRAMS, Client
+from support.clients6 import PROGRAMS, Client, prefix_of
 from support.ipv6_site import Site, mac, open_site
 
 pytestmark = pytest.mark.slow
@@ -127,6 +127,38 @@ def test_real_clients_follow_a_prefix_change_while_one_server_is_dead(site: Site
     wait(are_renewed, "renewals at the server that was dead")
     assert [leased(client, NEW, LOCAL) for client in clients] == after
     assert not any("internal-error" in node.read_log() for node in nodes)
+
+
+@pytest.mark.parametrize("site", [6], indirect=True)
+def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_dead(site: Site, tmp_path: Path) -> None:
+    file = tmp_path / "ddhcp.toml"
+    file.write_text(
+        f'client-interfaces = ["lan0"]\n{TIMERS}[[subnet]]\nnetwork = "::/64"\ninterface = "lan0"\n'
+        'prefix-pools = [{ prefix = "::/48", length = 56 }]\n'
+    )
+    for machine in (*SERVERS, ROUTER):
+        site.plug(machine)
+    site.run(ROUTER, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding")
+    provider = advertise(site, {OLD: 200})
+    nodes = [site.mesh.start(x, "-F", str(file), "-t", "2", "--store", str(tmp_path / f"{x}.sqlite")) for x in SERVERS]
+    wait(lambda: all("peer-up" in node.read_log() for node in nodes), "both servers")
+    wait(lambda: all(api(node, "subnets")["subnets6"] for node in nodes), "the prefix at both servers")
+    routers = [Client(site, machine, 0, program) for machine, program in enumerate(PROGRAMS, 3)]
+
+    def are_numbered_beside(link: IPv6Network) -> bool:
+        """Whether each router prefers just one prefix, its own, from the provider's present /48."""
+        held = [{prefix_of(x.address) for x in router.held()[1] if x.preferred_s} for router in routers]
+        usable = set(map(str, link.supernet(16).subnets(8))) - {prefix_of(str(link[0]))}
+        return all(len(each) == 1 for each in held) and len(usable & set().union(*held)) == len(routers)
+
+    wait(lambda: are_numbered_beside(OLD), "delegations from the first prefix")
+    nodes[0].stop(signal.SIGKILL)
+    site.stop(provider)
+    advertise(site, {OLD: 0, NEW: 200})
+    wait(lambda: are_numbered_beside(NEW), "delegations from the new prefix, and the old ones deprecated")
+    assert all(each.valid_s <= VALID_S for router in routers for each in router.held()[1])
+    assert "prefix-pool-lost" not in problems(nodes[1])
+    assert "internal-error" not in nodes[1].read_log()
 
 
 @pytest.mark.parametrize("site", [2], indirect=True)
