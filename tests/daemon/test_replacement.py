@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import random
+import re
+import shlex
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
 from ddhcp.core import Node
 from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.api.redundancy import redundancy_problems
+from ddhcp.daemon.api.verdicts import declare_peer_down, retire_peer
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
 from support.managed_lan6 import ManagedLan6, Server
+from support.virtual_lan import VirtualLan
 
 OLD, SURVIVOR, NEW = range(3)
 
@@ -78,3 +84,28 @@ def test_the_check_of_the_new_server_advises_to_retire_the_old_one(replaced, end
     assert "peer-down" not in said
     assert "add a server" not in said
     assert {"name": "attic", "state": "absent"} in found["servers"]
+
+
+@pytest.mark.parametrize("ghosts", [1, 2])
+def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_name(ghosts):
+    lan = VirtualLan(name="Rack 1")
+    hardware = lan.server_mac(1)
+    lan.server_mac = lambda number: hardware
+    lan.arrive(4)
+    for number in range(1, 1 + ghosts):
+        lan.kill(number)
+        lan.add(Node(lan.nodes[0].config, random.Random(number)))
+        lan._boot(number + 1)
+        lan.run_for(120)
+    node, feed = lan.nodes[0], partial(lan.feed, 0)
+
+    def warnings():
+        return " ".join(each.text for each in redundancy_problems(node.inspect.redundancy(lan.now)))
+
+    for _ in range(ghosts):
+        (name,) = shlex.split(re.findall("`ddhcpctl retire ([^`]+)`", warnings())[0])
+        declare_peer_down(node, feed, {"node": name}, lan.now)
+        retire_peer(node, feed, {"node": name}, {}, lan.now)
+    assert "No contact" not in warnings()
+    with pytest.raises(RequestError, match="is up"):
+        retire_peer(node, feed, {"node": "rack 1-0101"}, {}, lan.now)

@@ -17,7 +17,7 @@ from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
 from ..ownership.multicast_claims import INQUIRIES
-from ..pool import FIRST_SLOT, Pool, dotted
+from ..pool import FIRST_SLOT, Pool
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
@@ -54,6 +54,9 @@ def in_order(
     return found, end
 
 
+MAX_NAMESAKES = 32  # among more nodes of one name, only partners are compared, which keeps a listing linear
+
+
 class Inspection(Component):
     """Provides views of a node's state for the management API.
 
@@ -85,7 +88,7 @@ class Inspection(Component):
         remember(self._introduced, address, name, MAX_INTRODUCED)
 
     def name_of(self, address: NodeIdentity) -> str:
-        """Return the name of the node at ``address``, or "". Duplicate names get the end of the MAC as a suffix."""
+        """Return the name of the node at ``address``, or "". Duplicates get the end of the MAC or identity."""
         own, peer = self._context.config.name, self._peers.get(address)
         if address == self._context.address:
             name, node_id = own, self._context.node_id
@@ -93,15 +96,16 @@ class Inspection(Component):
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
             if not name:
                 return self._introduced.get(address, "")
-        is_alone = not name or self._peers.count_named(name) + (name == own) == 1
-        return name if is_alone else f"{name}-{node_id[4:6].hex()}"
-
-    def client_address(self, node: NodeIdentity) -> str:
-        """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""
-        if node == self._context.address:
-            return next((dotted(link.address) for link in self._policies.links.values() if link.address), "")
-        peer = self._peers.get(node)
-        return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
+        count = self._peers.count_named(name) + (name == own)
+        if not name or count == 1:
+            return name
+        # A server that was reinstalled may have its predecessor's MAC too, but commands must tell the two apart.
+        others = list(self._peers) if count <= MAX_NAMESAKES else list(self._peers.partners.values())
+        ids = {x.address: x.node_id for x in others if x.name == name and x.address not in self._peers.retired}
+        if name == own:
+            ids[self._context.address] = self._context.node_id
+        is_unique = all(each[4:6] != node_id[4:6] for node, each in ids.items() if node != address)
+        return f"{name}-{(node_id[4:6] if is_unique else address[-6:]).hex()}"
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""
