@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from ipaddress import ip_interface
 
 from ...settings import dhcp, names, schema
 from ...settings.addresses import ADDRESS, RANGE
@@ -24,6 +25,7 @@ examples:
   ddhcp init
   ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199
   ddhcp init -c eth0 -c eth0.20
+  ddhcp init --from /etc/dnsmasq.conf           replace that server
   ddhcp init --domain home.arpa --tls           also later"""
 _JOIN = """\
 Set up and start a further server. It serves each subnet of the shared
@@ -65,6 +67,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         "--timeout", metavar="SECONDS", type=float, default=30.0,
         help="how long to wait for the shared configuration (default 30)",
     )  # fmt: skip
+    _add_change_over(init)
     for command, default_range in ((init, ".100 to .249 of a /24"), (join, "none; only for a network of its own")):
         command.add_argument(
             "-c", "--client-interface", metavar="IFACE", type=argument_type(INTERFACE), action="append",
@@ -116,6 +119,33 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         )  # fmt: skip
         command.add_argument("-y", "--yes", action="store_true", help="ask nothing, use the defaults")
         command.add_argument("--json", action="store_true", help="print the result as JSON, and ask nothing")
+
+
+def _add_change_over(init: argparse.ArgumentParser) -> None:
+    init.add_argument(
+        "--from",
+        dest="old_files",
+        metavar="FILE",
+        nargs="+",
+        action="extend",
+        help="replace another DHCP server: its configuration, leases and captures as for ddhcp-import, and the "
+        "converted file if you have edited it",
+    )
+    init.add_argument(
+        "--address",
+        metavar="ADDRESS/LENGTH",
+        type=_old_address,
+        action="append",
+        help="with --from: address of the old server, if it is another machine; repeatable",
+    )
+
+
+def _old_address(text: str) -> str:
+    try:
+        ip_interface(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not an address; write it as 192.168.1.1/24") from None
+    return text
 
 
 def addresses(text: str) -> list[object]:

@@ -33,6 +33,7 @@ from ..process.swarm_keys import signing_secret
 from ..shared_config import document
 from . import first_policy, join_token, notify, summary, switches
 from .arguments import DASHBOARD_PORT, build_parser
+from .change_over import ChangeOver
 from .dialogue import Dialogue
 from .host import (
     IPV6_ONLY_ADVICE,
@@ -93,18 +94,15 @@ class _Setup:
         self._instance = Instance(options.instance)
         self._links: list[Link] = []  # those that this run sets up
         self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
+        self._change_over: ChangeOver | None = None
+        if not self._is_join and (options.old_files or options.address):
+            self._change_over = ChangeOver(options, self._instance, self._dialogue)
 
     def run(self) -> int:
-        instance = self._instance
-        secret = self._read_token() if self._is_join else None
-        destinations = notify.wanted_destinations(self._options.notify)
-        has_unit = self._run_again(secret) if self._is_set_up() else self._prepare(secret)
-        if destinations is not None:
-            notify.set_destinations(instance, destinations)
-        instance.start(has_unit=has_unit)
+        instance, change_over = self._instance, self._change_over
+        has_unit, status = self._start() if change_over is None else self._replace_old_server(change_over)
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
-        status = self._finish(self._links or [link])
         if status["health"] != FAILING and settings[schema.AUTO_INTERFACES]:
             status = self._wait(self._has_found_interfaces, INTERFACES_TIMEOUT_S)
         for text in summary.held_back(status):
@@ -113,11 +111,31 @@ class _Setup:
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
         result["check"] = self._check() if result["serving"] else None
+        result["import"] = change_over.result if change_over is not None else None
         if self._options.json:
             print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
         else:
             print(summary.text(result, with_join_command=not self._is_join))
         return 0 if result["serving"] else 1
+
+    def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, Object]:
+        """Set the server up and start it. Returns whether systemd runs the server, and its status."""
+        instance = self._instance
+        secret = self._read_token() if self._is_join else None
+        destinations = notify.wanted_destinations(self._options.notify)
+        has_unit = self._run_again(secret) if self._is_set_up() else self._prepare(secret)
+        if destinations is not None:
+            notify.set_destinations(instance, destinations)
+        before_start()
+        instance.start(has_unit=has_unit)
+        return has_unit, self._finish(self._links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])])
+
+    def _replace_old_server(self, change_over: ChangeOver) -> tuple[bool, Object]:
+        with change_over.undone_on_failure():
+            change_over.convert()
+            has_unit, status = self._start(change_over.switch)
+            change_over.require_serving(status)
+        return has_unit, status
 
     def _check(self) -> Object | None:
         """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
@@ -220,7 +238,8 @@ class _Setup:
                 "them, run this again, and then `ddhcp join` on each"
             )
         options = self._options
-        policy, has_domain = ("", False) if self._is_join else choose_policy(options, dialogue, self._links, earlier)
+        questions = dialogue if self._change_over is None else Dialogue(is_interactive=False)  # the import is complete
+        policy, has_domain = ("", False) if self._is_join else choose_policy(options, questions, self._links, earlier)
         local = self._local_settings(link, earlier, nearby)
         settings = combine(parse(_as_file(local), str(instance.config)), Settings())
         local |= switches.wanted_settings(
@@ -327,6 +346,8 @@ class _Setup:
                 where = f"{link.address.ip} on {link.interface.name}"
                 dialogue.warn(f"{where} seems to come from DHCP. A server needs a static address.")
         if self._is_join:  # the other servers of the swarm would answer
+            return
+        if self._change_over is not None:  # it looks later, when the old server should have stopped
             return
         dialogue.say(f"Looking for other DHCP servers on {', '.join(each.name for each in interfaces)} ...")
         found = {name: servers for name, servers in find_dhcp_servers(interfaces).items() if servers}

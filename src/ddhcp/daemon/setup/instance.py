@@ -25,7 +25,7 @@ STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.1
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key")
 _PACKAGES = str(Path(__file__).resolve().parents[3])
-_RUN_DAEMON = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from ddhcp.daemon.main import main; sys.exit(main())"
+_DAEMON = "ddhcp.daemon.main"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +70,12 @@ class Instance:
         except CtlError:
             return None
 
+    def check(self) -> None:
+        """Raise :class:`StartError` if ``ddhcp --check-config`` finds that the daemon would not start."""
+        result = run_program(_DAEMON, "--check-config", str(self.config))
+        if result.returncode:
+            raise StartError("\n".join(line.removeprefix("ddhcp: ") for line in result.stderr.splitlines()))
+
     def start(self, *, has_unit: bool) -> None:
         """Start the daemon unless it runs, and have systemd start it at boot. Raises :class:`StartError`."""
         is_running = self.status() is not None
@@ -77,21 +83,21 @@ class Instance:
             for path in map(self.file, _READ_BY_SERVICE):
                 if path.exists() and path.stat().st_gid == 0:  # written by a run that could not create the group
                     _let_service_read(path)
-            result = _run("systemctl", "enable", *(() if is_running else ("--now",)), self.unit)
+            result = run("systemctl", "enable", *(() if is_running else ("--now",)), self.unit)
             if result.returncode:
-                log = _run("journalctl", "--unit", self.unit, "--lines=20", "--output=cat").stdout.splitlines()
+                log = run("journalctl", "--unit", self.unit, "--lines=20", "--output=cat").stdout.splitlines()
                 why = next((line for line in reversed(log) if line.startswith("ddhcp: ")), result.stderr.strip())
-                _run("systemctl", "disable", "--now", self.unit)  # or it would retry for ever
+                run("systemctl", "disable", "--now", self.unit)  # or it would retry for ever
                 raise StartError(f"{self.unit} did not start: {why.removeprefix('ddhcp: ')}")
         elif not is_running:
-            result = _run(sys.executable, "-P", "-c", _RUN_DAEMON, "-d", "-F", str(self.config))
+            result = run_program(_DAEMON, "-d", "-F", str(self.config))
             if result.returncode:
                 raise StartError(f"the server did not start: {result.stderr.strip().removeprefix('ddhcp: ')}")
 
     def stop(self, store: Path, *, has_unit: bool) -> None:
         """Stop the daemon, if it runs with this lease store. Raises :class:`StartError`."""
         if has_unit:
-            _run("systemctl", "stop", self.unit)
+            run("systemctl", "stop", self.unit)
         if self.status() is not None and not drain(self.daemon, store):
             raise StartError("the running ddhcp does not stop; end it, and try again")
 
@@ -114,7 +120,7 @@ def provide_unit(warn: Callable[[str], None] = print) -> bool:
     """
     if not SYSTEMD.is_dir():
         return False
-    if _run("systemctl", "cat", "ddhcp@.service").returncode == 0:
+    if run("systemctl", "cat", "ddhcp@.service").returncode == 0:
         return True
     try:
         install.install(Path("/"))
@@ -146,5 +152,12 @@ def _let_service_read(path: Path) -> None:
         path.chmod(0o640)
 
 
-def _run(*command: str) -> subprocess.CompletedProcess[str]:
+def run_program(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run one of ddhcp's programs from this installation, which need not be in the PATH."""
+    script = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from {module} import main; sys.exit(main())"
+    return run(sys.executable, "-P", "-c", script, *arguments)
+
+
+def run(*command: str) -> subprocess.CompletedProcess[str]:
+    """Run a command without input, and capture its output."""
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)

@@ -100,7 +100,7 @@ def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]
 
 def _served_networks(policy: Policy) -> list[Network]:
     """Leave out the subnets that only keep ddhcp from serving an interface's network."""
-    addresses = [each.address for each in policy.reservations if each.address is not None]
+    addresses: list[int] = [each.address for each in policy.reservations if each.address is not None]
     addresses += (span.first for each in policy.classes for span in each.ranges)
     used = set(map(finder([each.network for each in policy.subnets]), addresses))
     return [each.network for at, each in enumerate(policy.subnets) if each.is_dynamic or each.relays or at in used]

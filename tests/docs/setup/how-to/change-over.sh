@@ -11,6 +11,7 @@ mkdir -p /run/ddhcp/dnsmasq /var/lib/misc
 mount -t tmpfs tmpfs /var/lib/misc
 cat >/etc/dnsmasq.conf <<'END'
 port=0
+no-ping
 interface=eth0
 dhcp-option=option:router,192.168.1.1
 dhcp-option=option:dns-server,192.168.1.1
@@ -25,4 +26,35 @@ if [ -d /run/systemd/system ]; then
     systemctl enable --now dnsmasq
 else
     dnsmasq --user=root
+    mount -t tmpfs tmpfs /root
 fi
+
+# Runs the page's tcpdump while a new device gets its address.
+capture() {
+    local pid
+    timeout 60 tcpdump -Z root --immediate-mode -U "$@" 2>/run/tcpdump &
+    pid=$!
+    eventually grep -q listening /run/tcpdump
+    MAC=02:00:5e:10:00:03 lease eth0 | grep ^ip= >/run/address
+    eventually sh -c 'tcpdump -Z root -nvr /root/dhcp.pcap | grep -q ACK'
+    kill "$pid"
+}
+
+# Runs the page's switch. Under systemd, a first attempt fails after dnsmasq has stopped, and must be undone.
+switch_over() {
+    if [ -d /run/systemd/system ]; then
+        mkdir /run/systemd/system/ddhcp@lan.service.d
+        printf '[Service]\nExecStartPre=false\n' >/run/systemd/system/ddhcp@lan.service.d/fault.conf
+        systemctl daemon-reload
+        "$@" --yes 2>&1 | grep 'dnsmasq was started again'
+        systemctl is-enabled dnsmasq
+        lease eth0
+        rm -r /run/systemd/system/ddhcp@lan.service.d
+        systemctl daemon-reload
+        "$@" --yes
+        [ "$(systemctl is-enabled dnsmasq)" = disabled ]
+    else
+        systemctl stop dnsmasq
+        "$@" --yes
+    fi
+}

@@ -1,0 +1,216 @@
+"""The steps that ``--from`` adds to ``ddhcp init``.
+
+Everything that can be tried beside the old server is tried before that server stops. Its leases are read once more
+afterwards. Until ddhcp serves, any failure undoes the set-up.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import signal
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...ctl.daemon_client import Object
+from ...settings import load, schema
+from ...settings.listen_address import parse_listen
+from ..api.findings import FAILING
+from ..api.health import counted
+from ..http.acceptor import Acceptor
+from ..links.interfaces import Interface
+from ..process.service_user import SYSTEMD
+from .dialogue import Dialogue
+from .host import Link, candidate_interfaces, read_link
+from .instance import Instance, provide_unit, run, write_file
+from .old_files import OldFiles
+from .old_server import Unit, signs_elsewhere, signs_here, units_reading
+from .predecessor import find_predecessor
+
+_POLICY_FLAGS = ("range", "router", "dns", "lease_time")
+_INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+class ChangeOver:
+    """Replaces another DHCP server. All steps raise :class:`StartError`. ``result``: the import, for ``--json``."""
+
+    def __init__(self, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
+        self._options, self._instance, self._dialogue = options, instance, dialogue
+        self._files = OldFiles(options, instance)
+        self._interfaces: list[Interface] = []
+        self._stopped: list[Unit] = []
+        self._is_old_server_off = False
+        self.result: Object = {}
+        self._require_fresh_start()
+
+    def _require_fresh_start(self) -> None:
+        config, directory = self._instance.config, self._instance.store.parent
+        for name in _POLICY_FLAGS:
+            if getattr(self._options, name):
+                flag = f"--{name.replace('_', '-')}"
+                raise StartError(f"{flag} does not go with --from; change the setting afterwards: ddhcpctl config edit")
+        if any(directory.glob("*")) or self._instance.unfinished.exists():
+            raise StartError(
+                f"this server has been set up before; to go on with its data, leave out --from. To start over, stop "
+                f"the server and remove {self._instance.file('*')} and {directory}"
+            )
+        if config.exists() and self._files.converted != config:
+            raise StartError(f"{config} exists; add it to the files of --from, or remove it to convert them anew")
+
+    @contextlib.contextmanager
+    def undone_on_failure(self) -> Iterator[None]:
+        """Restore the instance's files and the old server if the body raises, or a signal ends the command."""
+        before = {path: path.read_bytes() for path in self._own_files()}
+        for number in _INTERRUPTS:
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                signal.signal(number, signal.default_int_handler)
+        try:
+            yield
+        except BaseException:
+            for number in _INTERRUPTS:
+                signal.signal(number, signal.SIG_IGN)
+            self._undo(before)
+            raise
+
+    def _own_files(self) -> list[Path]:
+        return [each for each in self._instance.config.parent.glob(self._instance.file("*").name) if each.is_file()]
+
+    def _undo(self, before: dict[Path, bytes]) -> None:
+        instance = self._instance
+        with contextlib.ExitStack() as steps:  # in reverse order, each even if an earlier one fails
+            steps.callback(self._restore_files, before)
+            for unit in self._stopped:
+                steps.callback(unit.restore)
+            if self._is_old_server_off:
+                if SYSTEMD.is_dir():
+                    run("systemctl", "disable", instance.unit)
+                instance.stop(instance.store, has_unit=SYSTEMD.is_dir())
+        if running := [each.name for each in self._stopped if each.is_active]:
+            self._dialogue.say(f"The set-up is undone, and {' and '.join(running)} was started again.")
+        elif self._is_old_server_off:
+            self._dialogue.warn("the set-up is undone, so nothing serves DHCP. Switch the old server on again.")
+
+    def _restore_files(self, before: dict[Path, bytes]) -> None:
+        self._files.discard_leases()
+        for path in self._own_files():
+            if path not in before:
+                path.unlink()
+            elif path.read_bytes() != before[path]:
+                write_file(path, before[path])
+
+    def convert(self) -> None:
+        """Write the converted configuration where ``init`` takes it over, and show the report."""
+        instance, dialogue = self._instance, self._dialogue
+        self.result = result = self._files.convert()
+        capture = result["capture"]
+        if self._files.converted is None:
+            subnets = counted(len(result["subnets"]) + len(result["subnets6"]), "subnet")
+            dialogue.say(f"Converted {subnets} and {counted(result['reservations'], 'reservation')}.")
+        else:
+            dialogue.say(f"Using the configuration {self._files.converted}.")
+        print(*result["report"], "", *(capture["report"] if capture else ()), sep="\n", file=sys.stderr)
+        if capture and capture["differences"] and not dialogue.is_interactive:
+            raise StartError("the capture shows differences, so nothing was changed; to accept them, leave it out")
+        links = self._client_links()
+        self._interfaces = [link.interface for link in links]
+        self._import_leases(instance.config)
+        earlier = find_predecessor(instance, links)
+        if earlier.daemon is not None or earlier.store not in (None, instance.store):  # a takeover cannot be undone
+            raise StartError(f"an earlier ddhcp has leases in {earlier.store or 'memory'}; stop it, and remove them")
+        provide_unit(_refuse_without_unit)
+        for path in filter(Path.exists, (instance.config, instance.file("tsig"))):
+            write_file(path, path.read_bytes())  # for the service's group, which may be new
+        instance.check()
+
+    def _client_links(self) -> list[Link]:
+        settings = load(self._instance.config)
+        names = schema.ipv4_interfaces(settings) if settings.is_given(schema.CLIENT_INTERFACES) else ()
+        try:
+            links = [read_link(name) for name in self._options.client_interface or names]
+        except StartError as error:
+            raise StartError(f"{error}\nto serve other interfaces, name each with -c") from None
+        if not links:
+            raise StartError(
+                f"name the interface to serve with -c: {', '.join(x.name for x in candidate_interfaces())}"
+            )
+        return links
+
+    def _import_leases(self, configuration: Path) -> None:
+        self.result["active_leases"], self.result["skipped_leases"] = self._files.import_leases(configuration)
+
+    def switch(self) -> None:
+        """Check the finished files, have the old server stop, and import its last leases."""
+        instance, dialogue, expected = self._instance, self._dialogue, self.result["active_leases"]
+        instance.check()
+        if (listen := load(instance.config)[schema.HTTP_LISTEN]) is not None:
+            Acceptor(parse_listen(listen)).close()
+        if not expected:
+            dialogue.warn("found no active leases, so devices may change their addresses. Name the lease file too.")
+        if skipped := self.result["skipped_leases"]:
+            dialogue.warn(f"leaving out {counted(skipped, 'lease')} outside the configured subnets.")
+        dialogue.say(f"Ready to take over {counted(expected, 'active lease')}.")
+        may_stop = not self._files.is_elsewhere and not self.result["other_services"]
+        if units := units_reading(self._files.paths) if may_stop else []:
+            self._stop(units)
+        else:
+            self._await_stop()
+        self._is_old_server_off = True
+        self._import_leases(instance.file("toml.old"))
+        if expected and not self.result["active_leases"]:
+            raise StartError("the old server's leases vanished when it stopped; name a copy of its lease file")
+        dialogue.say(f"Imported {counted(self.result['active_leases'], 'active lease')}.")
+
+    def _stop(self, units: Sequence[Unit]) -> None:
+        names = " and ".join(each.name for each in units)
+        if not self._dialogue.is_interactive and not self._options.yes:
+            raise StartError(f"nothing was changed; add --yes to stop and disable {names}")
+        self._await_none(self._signs_elsewhere)
+        self._dialogue.confirm(f"Stop and disable {names}, and start ddhcp?")
+        for unit in units:
+            self._stopped.append(unit)
+            unit.stop()
+        self._dialogue.say(f"Stopped and disabled {names}.")
+        self._await_none(lambda: signs_here(self._interfaces))
+
+    def _await_stop(self) -> None:
+        dialogue = self._dialogue
+        if dialogue.is_interactive:
+            dialogue.say(
+                "Now switch off the old server's DHCP, also for the next boot. If you copied its leases to "
+                "this machine, copy them again."
+            )
+            if services := self.result["other_services"]:
+                dialogue.say(f"Follow the steps above, so that the old server keeps {', '.join(services)}.")
+            dialogue.confirm("Is the old server's DHCP off?")
+        self._await_none(lambda: signs_here(self._interfaces) or self._signs_elsewhere())
+
+    def _signs_elsewhere(self) -> list[str]:
+        self._dialogue.say(f"Looking for DHCP servers on {', '.join(each.name for each in self._interfaces)} ...")
+        return signs_elsewhere(self._interfaces)
+
+    def _await_none(self, find_signs: Callable[[], list[str]]) -> None:
+        """Return when there is no sign of another DHCP server, or the operator accepts the signs."""
+        while signs := "; ".join(find_signs()):
+            if not self._dialogue.is_interactive:
+                raise StartError(
+                    f"another DHCP server still runs: {signs}\n"
+                    "run this on a terminal without --yes, which waits until you switch that server off; or convert "
+                    "with ddhcp-import, switch it off, and pass the converted file and the leases"
+                )
+            self._dialogue.say(f"Another DHCP server still runs: {signs}.")
+            question = 'Look "again", or start "anyway" if it serves other clients'
+            if self._dialogue.ask(question, "again", str.lower) == "anyway":
+                return
+
+    def require_serving(self, status: Object) -> None:
+        """Fail unless the new daemon's ``status`` says that it serves clients."""
+        if status["health"] == FAILING:
+            problems = [each["text"] for each in status["problems"] if each["level"] == FAILING]
+            raise StartError("\n".join(["ddhcp started, but could not serve", *problems]))
+
+
+def _refuse_without_unit(problem: str) -> None:
+    """Without a unit, the network would have no DHCP after the next boot."""
+    raise StartError(problem)

@@ -1,0 +1,90 @@
+"""Import the files that ``ddhcp init --from`` names.
+
+The importer is a higher layer, and is missing on routers. So it runs as a process, and its JSON is the interface.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+from importlib.util import find_spec
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...console.output import showing_wait
+from ...ctl.daemon_client import Object
+from ...settings import load, schema
+from .instance import Instance, run_program, write_file
+
+
+def _is_converted(path: Path) -> bool:
+    """Return whether a file is ddhcp's configuration. Only Pi-hole's is TOML too, and ddhcp has no table [dns]."""
+    return path.suffix == ".toml" and b"[dns]" not in path.read_bytes() and path.name != "pihole.toml"
+
+
+class OldFiles:
+    """The old server's files. Among them may be a ``converted`` configuration, which takes the place of theirs."""
+
+    def __init__(self, options: argparse.Namespace, instance: Instance) -> None:
+        if not options.old_files:
+            raise StartError("--address is the old server's; name its files with --from")
+        if find_spec("ddhcp.migrate") is None:
+            raise StartError("this package has no importer; run ddhcp-import on another machine")
+        paths = [Path(os.path.abspath(each)) for each in options.old_files]
+        for path in paths:
+            if not path.is_file() and not path.is_dir():  # a pipe could not be read twice
+                raise StartError(f"{path} is not a file; name the old server's configuration and leases")
+        self._options, self._instance = options, instance
+        self.converted = next(filter(_is_converted, paths), None)
+        self.paths = [each for each in paths if each != self.converted]
+        self.is_elsewhere = bool(options.address)
+        if not self.paths:
+            raise StartError("name the old server's configuration or its leases too, so that clients keep addresses")
+
+    def convert(self) -> Object:
+        """Write the instance's configuration, and return the importer's result. Raises :class:`StartError`."""
+        config, text = self._instance.config, None
+        if self.converted is not None:
+            if load(self.converted)[schema.WAIT_FOR_POLICY]:
+                raise StartError(
+                    f"{self.converted} is of a server that was set up; name a file that ddhcp-import wrote"
+                )
+            write_file(config, text := self.converted.read_bytes())
+        result = self._import("--force")
+        if not self.is_elsewhere:
+            self.paths += [Path(each) for each in result["unread_lease_files"] if os.path.isfile(each)]
+        if text is not None and result["configuration"]:
+            write_file(config, text)
+            result["capture"] = result["capture"] and self._import("--keep-config")["capture"]
+        if result["capture"]:
+            self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
+        return result
+
+    def import_leases(self, configuration: Path) -> tuple[int, int]:
+        """Fill the instance's store anew. Returns how many leases run, and how many are outside all subnets."""
+        self.discard_leases()
+        if not self.paths:
+            return 0, 0
+        result = self._import("--keep-config", f"--output={configuration}")
+        counts = [each for each in (result["leases"], result["leases6"]) if each]
+        return sum(each["running"] for each in counts), sum(each["elsewhere"] for each in counts)
+
+    def discard_leases(self) -> None:
+        """Remove the instance's store."""
+        if self._instance.store.parent.exists():
+            shutil.rmtree(self._instance.store.parent)
+
+    def _import(self, *arguments: str) -> Object:
+        options, instance = self._options, self._instance
+        flags = ["--json", f"--output={instance.config}", f"--store={instance.store}"]
+        flags += [f"--client-interface={each}" for each in options.client_interface or ()]
+        flags += [f"--address={each}" for each in options.address or ()]
+        with showing_wait("importing"):
+            done = run_program("ddhcp.migrate.main", *flags, *arguments, *map(str, self.paths))
+        if not done.stdout:
+            lines = [line.removeprefix("ddhcp-import: ") for line in done.stderr.splitlines()]
+            raise StartError("\n".join(lines) or "the importer was killed; check the free memory")
+        result: Object = json.loads(done.stdout)
+        return result

@@ -1,0 +1,106 @@
+"""``ddhcp init --from`` beside a running dnsmasq, on hosts without systemd. The manual's test covers systemd."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pty
+import re
+import socket
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from ddhcp.testbed import kernel
+from ddhcp.testbed.lan import new_clients
+from ddhcp.testbed.pair import has_lost_lease
+from ddhcp.testbed.waiting import wait_until
+from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+FIRST, SECOND = "192.168.1.2", "192.168.1.3"
+INIT = "ddhcp init --from /etc/dnsmasq.conf"
+DNSMASQ = f"""\
+no-ping
+no-resolv
+user=root
+dhcp-range=192.168.1.50,192.168.1.150,12h
+dhcp-range=10.9.0.50,10.9.0.150,255.255.255.0,12h
+dhcp-option=option:router,{ROUTER}
+"""
+RELAYED = "10.9.0.77"
+STOP = "pid=$(cat /run/dnsmasq.pid); kill $pid; tail --pid=$pid -s 0.1 -f /dev/null"
+
+
+@pytest.fixture
+def switch(isolated: None, tmp_path: Path) -> Iterator[Switch]:
+    with contextlib.closing(Switch(tmp_path)) as made:
+        yield made
+
+
+@pytest.fixture
+def first(switch: Switch) -> Host:
+    """A host on which dnsmasq serves DHCP and DNS."""
+    host = switch.host("attic", FIRST)
+    host.write("/etc/dnsmasq.conf", DNSMASQ)
+    host.write("/var/lib/misc/dnsmasq.leases", f"0 02:00:5e:10:00:02 {RELAYED} remote *\n")
+    host.run("dnsmasq")
+    return host
+
+
+def files(host: Host) -> list[str]:
+    return host.run("find /etc/ddhcp /var/lib/ddhcp -type f || true").stdout.split()
+
+
+def test_a_running_network_moves_to_a_pair_and_no_device_changes_its_address(switch: Switch, first: Host) -> None:
+    early, late = new_clients(20), new_clients(4, 20)
+    assert switch.lease(early)
+    keyboard, terminal = pty.openpty()
+    init = subprocess.Popen(
+        first.command(f"timeout {TIMEOUT_S} {INIT} 2>&1"), stdin=terminal, stdout=subprocess.PIPE, text=True
+    )
+    assert init.stdout is not None
+    assert any("Ready to take over 21 active leases" in line for line in init.stdout)
+    assert switch.lease(late)
+    before = [client.address for client in early + late]
+    first.run(f"sed -i /^dhcp-range/d /etc/dnsmasq.conf; {STOP}; dnsmasq")
+    os.write(keyboard, b"yes\n")
+    printed = init.communicate()[0]
+    os.close(keyboard)
+    os.close(terminal)
+    assert init.returncode == 0, printed
+
+    second = switch.host("cellar", SECOND)
+    second.run(re.findall(r"^  (ddhcp join .*)$", printed, re.MULTILINE)[0])
+    wait_until(lambda: not first.json("ddhcpctl status")["redundancy"]["unreplicated"], TIMEOUT_S, "replicas", 0.5)
+    assert switch.lease(early[::2])
+    first.close()
+    devices = early + new_clients(4, 20)  # the late ones have forgotten their leases
+    newcomers = new_clients(5, 30)
+    assert switch.lease(newcomers + devices)
+    assert [client.address for client in devices] == before
+    assert not any(map(has_lost_lease, devices))
+    assert not {client.address for client in newcomers} & set(before)
+    assert RELAYED in second.run("ddhcpctl leases --json").stdout
+
+
+def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
+    assert "has port 67 on eth0" in first.run(f"{INIT} --yes", status=2).stderr
+    assert files(first) == []
+    edited = first.run("ddhcp-import -n /etc/dnsmasq.conf").stdout.replace("12h", "2h")
+    first.write("/etc/ddhcp/lan.toml", edited)
+    assert "add it to the files" in first.run(INIT, status=2).stderr
+    with kernel.entered(Path(f"/proc/{first.pid}/ns/net")), socket.create_server((FIRST, 8067)):
+        assert "8067" in first.run(f"{INIT} /etc/ddhcp/lan.toml", status=2).stderr
+    assert files(first) == ["/etc/ddhcp/lan.toml"]
+    assert first.run("cat /etc/ddhcp/lan.toml").stdout == edited
+    assert switch.lease(new_clients(1))
+
+    first.run(STOP)
+    assert first.json(f"{INIT} /etc/ddhcp/lan.toml")["import"]["active_leases"] == 2
+    assert '"2h"' in first.run("ddhcpctl config show").stdout
+    assert "set up before" in first.run(INIT, status=2).stderr
+    assert RELAYED in first.run("ddhcpctl leases --json").stdout
