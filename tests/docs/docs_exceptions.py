@@ -91,6 +91,10 @@ NOT_RUN = {
 
 # Replacements that finish sooner, or at all.
 RUN_INSTEAD = {
+    "tcpdump -i any -w /root/dhcp.pcap udp port 67": "capture -i any -w /root/dhcp.pcap udp port 67",
+    "ddhcp init --from /etc/dnsmasq.conf /root/ddhcp.toml": (
+        "switch_over ddhcp init --from /etc/dnsmasq.conf /root/ddhcp.toml"
+    ),
     "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
     "ddhcp-sim --seeds 1000 --jobs 4": "ddhcp-sim --seeds 2 --jobs 2",
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
