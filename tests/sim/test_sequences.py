@@ -10,8 +10,8 @@ import pytest
 from ddhcp.core.authority.authority import Authority
 from ddhcp.core.authority.partners import Partners
 from ddhcp.core.authority.standing import Standing
+from ddhcp.sim.sequences.layouts import LAYOUTS
 from ddhcp.sim.sequences.search import play_one, play_sample
-from ddhcp.sim.sequences.stage import LAYOUTS
 
 HARD = [
     ("routed", "stop1 cut-sync cut-lan start1 time"),

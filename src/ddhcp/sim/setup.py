@@ -183,11 +183,16 @@ class Setup:
             lease_time_s=self.lease_s if segments[0].has_subnet else segments[0].lease_s,
             lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
-            peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
+            peer_down_after_s=self._peer_down_after_s(),
             policy=policy_of(segments) if self.lan or version or self.ipv6 else Policy(),
-            keys=KeyRing(_KEY, (_KEY,)) if self.lan and self.lan.is_routed else None,
+            keys=KeyRing(_KEY, (_KEY,)) if self.lan and (self.lan.has_key or self.lan.is_routed) else None,
             without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
         )
+
+    def _peer_down_after_s(self) -> int | None:
+        if self.lan is None:
+            return None
+        return self.lan.peer_down_after_s if self.lan.has_peer_down_timer else NEVER
 
     def replaced(self, **changes: object) -> Setup:
         """Return a copy of the simulation setup with some fields changed."""

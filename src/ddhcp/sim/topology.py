@@ -10,6 +10,7 @@ from ..core.events import ClientLink, ClientLink6
 from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
 from ..core.ipv6.slots import SCATTERED_FROM
 from ..core.policy import AddressRange, ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
+from ..dhcp.constants import INFINITE_LEASE_S
 from ..primitives.identifiers import Address
 from .addresses import as_prefix, is_delegated, is_ipv6, leasables
 
@@ -98,6 +99,8 @@ class Segment:
     deprecated: int | None = None
     is_followed: bool = False
     preferred_s: int | None = None
+    permanent: tuple[int, ...] = ()  # the clients whose reservations have an infinite lease time
+    relay: int = 0  # the giaddr, if that is in another subnet of the link
 
     @property
     def is_ipv6(self) -> bool:
@@ -184,7 +187,7 @@ class Segment:
             Network(Address(self.prefix), PREFIX_LEN),
             ranges=(_as_range(self.addresses),),
             routers=(self.router,),
-            relays=(Network(self.router),) if self.is_relayed else (),
+            relays=(Network(Address(self.relay) or self.router),) if self.is_relayed else (),
             profile=Profile(lease_time_s=self.lease_s),
         )
 
@@ -224,7 +227,8 @@ def _subnet6(link: list[Segment]) -> Subnet6:
 
 
 def _reservation(segment: Segment, number: int, address: int) -> Reservation:
-    host = partial(Reservation, (client_chaddr(number)[:6],))
+    profile = Profile(lease_time_s=INFINITE_LEASE_S if number in segment.permanent else None)
+    host = partial(Reservation, (client_chaddr(number)[:6],), profile=profile)
     if segment.has_prefixes:
         return host(prefix6=as_prefix(address))
     return host(address6=_written(segment, address)) if segment.is_ipv6 else host(address=Address(address))
@@ -267,6 +271,8 @@ class Lan:
     has_peer_down_timer: bool = True  # false for the setting "never"
     loss: float = 0.0  # of the packets on every link
     delay_s: float = 0.0  # the longest random delay on every link
+    has_key: bool = False  # routed servers always have one
+    peer_down_after_s: int | None = None  # the timer, if it is not the default
 
     @property
     def is_routed(self) -> bool:

@@ -144,10 +144,7 @@ class LanSimulation(Site):
             servers = [number for number in servers if number not in lost]
             self._note_loss(client)
         if isinstance(client, Client6):  # which multicasts also what it means for one server
-            event = client.datagram(message)
-            for number in self._reachable(client):
-                if number not in lost:
-                    self.engine.after(self._delay_s(client), self._servers[number].receive_dhcp6, event)
+            self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
         else:
             self._carry(client, message, destination, servers)
         if message.message_type == c.DISCOVER:

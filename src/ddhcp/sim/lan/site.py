@@ -10,6 +10,7 @@ from ...dhcp import Message
 from ...dhcp import constants as c
 from ...primitives.identifiers import Address
 from ..client import CLIENT_DELAY_S, Client
+from ..client6 import Client6
 from ..fault import Fault
 from ..machine import Host
 from ..setup import Setup
@@ -87,6 +88,11 @@ class Site(World):
             target = segment.server_address(number) if message.giaddr else destination
             receive = self._servers[number].receive_on
             self.engine.after(self._delay_s(client), receive, segment.interface, data, source, target)
+
+    def _carry6(self, client: Client6, message: Message, servers: list[int]) -> None:
+        event = client.datagram(message)
+        for number in servers:
+            self.engine.after(self._delay_s(client), self._servers[number].receive_dhcp6, event)
 
     def _delay_s(self, client: Client) -> float:
         """Draw the delay of a client's message to one server, so that any server may be first."""

@@ -7,8 +7,8 @@ import sys
 from collections.abc import Iterable
 
 from ...console import output
+from .layouts import LAYOUTS, Layout
 from .search import Outcome, play_all, play_one, play_sample
-from .stage import LAYOUTS, Layout
 
 
 def build_parser() -> argparse.ArgumentParser:

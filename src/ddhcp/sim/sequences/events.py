@@ -12,7 +12,8 @@ from ...core.views import ReplicaPeerView
 from ..addresses import as_text
 from ..disk import Disk
 from ..host import DdhcpHost
-from .stage import ANSWERED_S, LEAD_S, LEASE_S, MAX_HOSTS, NOTICED_S, RANGES, Stage
+from .layouts import LEAD_S, LEASE_S, RANGES
+from .stage import ANSWERED_S, NOTICED_S, Stage
 
 BLOCKED_S = 40.0  # spanning tree
 CLOCK_SET_AFTER_S = 20.0
@@ -112,19 +113,20 @@ def _of_links(stage: Stage) -> Iterator[tuple[str, Event]]:
 
 
 def _pass_time(stage: Stage) -> None:
-    """Let several lease times pass, after which no wait may be left."""
-    served = 0
+    """Let several short lease times pass, after which only a longer lease justifies a wait."""
+    is_served = False
     for seconds in LONG_TIME_S:
         for _ in range(parts := math.ceil(seconds / LEAD_S)):
             stage.run_for(seconds / parts)
             stage.look_at_status()
-        served = stage.fill()
+        is_served = any(each.lease_s == LEASE_S for each in stage.fill())
     views = [stage.status(host) for host in stage.running()]
-    if any(max(view.recovering_s, view.unconfirmed_s) > 0 for view in views):
-        stage.judge.waits("a server still waits after more than four lease times")
+    left_s = 4 * (stage.setup.lease_s - LEASE_S)
+    if any(view.recovering_s > left_s or view.unconfirmed_s > 0 for view in views):
+        stage.judge.waits("a server waits for more than four lease times")
     # A partner that is missing and not down is a reason for which the status names a command or a repair.
     has_reason = any(peer.state == "unreachable" or peer.ends_s for view in views for peer in view.peers)
-    if views and not served and not has_reason:
+    if views and not is_served and not has_reason:
         stage.judge.waits("no new client is served, and no status says why")
 
 
@@ -140,7 +142,7 @@ def _of_operator(stage: Stage) -> Iterator[tuple[str, Event]]:
         if missing:
             yield f"retire@{host.number}", partial(_give_verdict, stage, host, missing[0], RetirePeer)
     for host in stage.running()[:1]:
-        if len(stage.versions[-1].reservations) < MAX_HOSTS:
+        if stage.reserved_hosts:
             yield "reserve", partial(_reserve, stage, host)
         yield "move-range", partial(_move_range, stage, host)
 
@@ -155,7 +157,7 @@ def _give_verdict(
 def _reserve(stage: Stage, host: DdhcpHost) -> None:
     """Reserve an address that no client has had. Its host gets it if every partner is normal or stopped."""
     segment = stage.versions[-1]
-    device = stage.reserved_hosts[len(segment.reservations)]
+    device = stage.reserved_hosts.pop(0)
     unused = sorted(segment.open_addresses().difference(stage.had_lease))
     address = unused[len(unused) // 2] if unused else RANGES[-1].stop + len(segment.reservations)
     views = stage.status(host)

@@ -13,7 +13,8 @@ from dataclasses import asdict, dataclass
 
 from ..trace import Sink
 from .events import finish, play, possible
-from .stage import Layout, Stage
+from .layouts import Layout
+from .stage import Stage
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import math
 from dataclasses import replace
-from typing import NamedTuple
 
 from ...core import Node
 from ...core.views import RedundancyView
@@ -13,43 +12,21 @@ from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
 from ..client import Client
-from ..client_behaviour import ORDERLY
+from ..client6 import Client6
+from ..client_behaviour import Oddities
 from ..host import DdhcpHost
 from ..lan.site import Site
 from ..machine import Host
-from ..setup import Setup
-from ..topology import Lan, Segment, client_chaddr, policy_of
+from ..topology import Segment, client_chaddr, policy_of
 from ..trace import Sink
+from . import layouts
 from .judge import Judge
+from .layouts import CABLE, LEAD_S, ONE_LINK, ROUTED, WAVE, Layout
 
-# Short timers in the proportions that matter, since heartbeats and renewals are most of the work.
-LEASE_S = 600
-LEAD_S = 60
-HEARTBEAT_S = 15.0
 NOTICED_S = 25.0  # a failure, after a heartbeat and the retransmissions
 ANSWERED_S = 3.0  # a client, after a claim and a probe
-PREFIX = 0x0A000000
-RANGES = (range(PREFIX + 64, PREFIX + 104), range(PREFIX + 88, PREFIX + 128))  # before and after a move
-WAVE = 4  # visitors on each side at a time
-MAX_HOSTS = 4  # reserved ones
-
-ONE_LINK, CABLE, ROUTED = ("one-link", "cable", "routed")
 LAN, SERVER_LINK = "lan", "sync"
-
-
-class Layout(NamedTuple):
-    """How many ``servers`` are linked in which way, and whether a timer declares a silent one down."""
-
-    topology: str
-    has_timer: bool
-    servers: int = 2
-
-
-# Between routed servers, "auto" means "never".
-LAYOUTS = {
-    "one-link": Layout(ONE_LINK, True), "one-link-never": Layout(ONE_LINK, False), "cable": Layout(CABLE, True),
-    "cable-never": Layout(CABLE, False), "routed": Layout(ROUTED, False),
-}  # fmt: skip
+_CLIENT_IDS = (0, 1, 255)  # the types of option 61 that the devices of a lived-in network send in turn
 
 
 class Stage(Site):
@@ -60,40 +37,48 @@ class Stage(Site):
     """
 
     def __init__(self, layout: Layout, trace: Sink | None = None) -> None:
-        is_routed, clients = layout.topology == ROUTED, range(4 + MAX_HOSTS + 2 * WAVE)
-        segment = Segment(PREFIX, RANGES[0], LEASE_S, clients, is_relayed=is_routed, is_remote=is_routed)
-        lan = Lan((segment,), has_sync_cable=layout.topology == CABLE, has_peer_down_timer=layout.has_timer)
-        setup = Setup(
-            nodes=layout.servers, clients=len(clients), lan=lan, lease_s=LEASE_S, lead_time_s=LEAD_S, script=(),
-            heartbeat_s=HEARTBEAT_S, pool_prefix_len=24, block_bits=3, spare_leases=9, behaviour=ORDERLY,
-        )  # fmt: skip
-        super().__init__(setup, trace=trace)
+        setup = layout.setup()
+        super().__init__(setup, trace=trace, client_numbers=[x for each in setup.segments for x in each.clients])
+        segment, *self._further = setup.segments
         self.layout = layout
         self.servers = self._servers
         self.judge = Judge(self.observer)
         self.cuts: set[str] = set()
-        self.versions = [segment]  # of the shared configuration
+        self.versions = [segment]  # of the first network in the shared configuration
         self.version_at = [0] * layout.servers
         self.off_since = [math.inf] * layout.servers
         self.foreign_disks: set[int] = set()  # lost or copied, until the server has synchronised
         self._sides = self.servers[0], self.servers[-1]
-        everyone = list(self.clients.values())
-        self._awake, self._sleeper, self._roamer = everyone[:3], everyone[3], everyone[2]
-        self.reserved_hosts, self._visitors = everyone[4 : 4 + MAX_HOSTS], everyone[4 + MAX_HOSTS :]
+        casts = [each.clients for each in self._further if each.clients]
+        self._roamer = self.clients[layouts.ROAMER]
+        self._awake = self._numbered(*layouts.AWAKE, *(cast[0] for cast in casts))
+        self._sleepers = self._numbered(layouts.SLEEPER, *dict(segment.reservations), *(cast[1] for cast in casts))
+        self.reserved_hosts = self._numbered(*layouts.RESERVED_LATER)  # that have no reservation yet
+        self._visitors = self._numbered(*layouts.VISITORS)
+        self._further_visitors = self._numbered(*(number for cast in casts for number in cast[2:]))
         self.are_disks_intact = True
         self.had_lease: set[int] = set()
         self._devices = 0
         self._steps = 0
         self.network.cuts["links"] = lambda sender, receiver: not self._can_send(sender, receiver)
 
+    def _numbered(self, *numbers: int) -> list[Client]:
+        return [self.clients[number] for number in numbers]
+
     def schedule(self) -> None:
         """Start the servers, and let all clients get a lease."""
         self.start_all()
         self.run_for(NOTICED_S)
-        for client, side in zip((*self._awake, self._sleeper), itertools.cycle(self._sides)):
+        if self.layout.is_lived_in:
+            for client, client_id in zip(self.clients.values(), itertools.cycle(_CLIENT_IDS)):
+                client.adopt(Oddities(client_id))
+            for _ in range(3):  # which leaves less than half of the range
+                self.visit(self._visitors)
+        for client, side in zip((*self._awake, *self._sleepers), itertools.cycle(self._sides)):
             client.join(side)
         self.run_for(ANSWERED_S)
-        self._sleeper.go_off()
+        for client in self._sleepers:
+            client.go_off()
         self.run_for(NOTICED_S)
         self.look_at_status()
 
@@ -133,7 +118,10 @@ class Stage(Site):
     def configure(self, host: DdhcpHost, version: int) -> None:
         """Give a server a version of the shared configuration."""
         self.version_at[host.number] = version
-        host.reconfigure(replace(host.config, policy=policy_of((self.versions[version],))))
+        host.reconfigure(replace(host.config, policy=policy_of(self._segments_at(host))))
+
+    def _segments_at(self, host: DdhcpHost) -> tuple[Segment, ...]:
+        return self.versions[self.version_at[host.number]], *self._further
 
     # --- what the judge sees ----------------------------------------------------------------------
 
@@ -161,11 +149,14 @@ class Stage(Site):
             self.foreign_disks.clear()
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
-        servers = self._reachable(client)
+        segment, servers = self._segments[client.number], self._reachable(client)
         if destination != c.BROADCAST_ADDRESS:
-            servers = [number for number in servers if self.versions[0].server_address(number) == destination]
+            servers = [number for number in servers if segment.server_address(number) == destination]
         self.observer.client_sent(client.number, servers, message)
-        self._carry(client, message, destination, servers)
+        if isinstance(client, Client6):  # which multicasts also what it means for one server
+            self._carry6(client, message, self._reachable(client))
+        else:
+            self._carry(client, message, destination, servers)
 
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         server = self.servers[granter]
@@ -195,8 +186,8 @@ class Stage(Site):
         return next((client.chaddr[:6] for client in users), None)
 
     def _unanswered(self, client: Client) -> None:
-        versions = [self.versions[self.version_at[host.number]] for host in self.running()]
-        if all(each.allows(client.number, client.address) for each in versions):
+        versions = map(self._segments_at, self.running())
+        if all(any(each.allows(client.number, client.address) for each in segments) for segments in versions):
             servers = [number for number in self._reachable(client) if self.servers[number].is_up]
             self.judge.unanswered(client.address, client.chaddr, servers)
 
@@ -207,8 +198,8 @@ class Stage(Site):
         self._steps += 1
         self.look_at_status()
         self._roamer.host = self._sides[self._steps % 2]
-        self.renew([*self._awake, self._sleeper] if self._steps % 2 == 0 else self._awake)
-        self.visit(self._visitors[::WAVE])
+        self.renew([*self._awake, *self._sleepers] if self._steps % 2 == 0 else self._awake)
+        self.visit(self._visitors[::WAVE] + self._further_visitors)
 
     def renew(self, clients: list[Client]) -> None:
         """Let clients ask all servers for their leases, and those that get no answer ask their own server."""
@@ -220,31 +211,36 @@ class Stage(Site):
             asking = [client for client in asking if client.state is state]
         for client in asking:
             self._unanswered(client)
-        if self._sleeper in clients and not self._sleeper.holds_address:
-            self._sleeper.join(self._sides[1])
-            self.run_for(ANSWERED_S)
-        self._sleeper.go_off()
+        without_lease = [client for client in self._sleepers if client in clients and not client.holds_address]
+        for client in without_lease:
+            client.join(self._sides[1])
+        self.run_for(ANSWERED_S if without_lease else 0.0)
+        for client in self._sleepers:
+            client.go_off()
 
-    def visit(self, visitors: list[Client]) -> int:
-        """Let new devices come on alternating sides; some ask for an address in use. Returns how many get a lease."""
-        wishes = itertools.cycle([0, *list(self.judge.leases)[-1:]])
+    def visit(self, visitors: list[Client]) -> list[Segment]:
+        """Let new devices come on alternating sides; some ask for an address in use. Returns each lease's network."""
         for client, side in zip(visitors, itertools.cycle(self._sides)):
             client.address = 0  # the last device keeps its lease
             self._devices += 1
             self.rename(client, client_chaddr(client.number, self._devices))
-            client.host, client.old_address = side, next(wishes)
+            client.host, client.old_address = side, self.address_in_use(client) if side is self._sides[1] else 0
             client.discover(self.now)
         self.run_for(ANSWERED_S)
         for client in visitors:
             client.go_off()
-        return sum(client.holds_address for client in visitors)
+        return [self._segments[client.number] for client in visitors if client.holds_address]
 
-    def fill(self) -> int:
-        """Let visitors come until they get no more leases. Returns how many got one."""
+    def address_in_use(self, client: Client) -> int:
+        usable = self._segments[client.number].usable(len(self.servers))
+        return next((address for address in reversed(self.judge.leases) if address in usable), 0)
+
+    def fill(self) -> set[Segment]:
+        """Let visitors come until they get no more leases. Returns the networks in which any got one."""
         self.look_at_status()
-        total = 0
-        while self.running() and (served := self.visit(self._visitors)):
-            total += served
-            if served < WAVE:
+        networks: set[Segment] = set()
+        while self.running() and (served := self.visit(self._visitors + self._further_visitors)):
+            networks.update(served)
+            if len(served) < WAVE:
                 break
-        return total
+        return networks

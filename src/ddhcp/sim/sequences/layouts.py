@@ -1,0 +1,89 @@
+"""The sites on which sequences are played: their links, timers, networks and clients."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from ..client_behaviour import ORDERLY
+from ..setup import Setup
+from ..topology import DELEGATED, Lan, Segment, network6_of, usable_addresses6, usable_prefixes
+
+# Short timers in the proportions that matter, since heartbeats and renewals are most of the work.
+LEASE_S = 600
+LEAD_S = 60
+HEARTBEAT_S = 15.0
+WEEK_S = 7 * 86400
+PREFIX = 0x0A000000
+RANGES = (range(PREFIX + 64, PREFIX + 104), range(PREFIX + 88, PREFIX + 128))  # before and after a move
+WAVE = 4  # visitors on each side at a time
+
+# The clients of the first network, by number. Each further network has one that is awake, a sleeper, and visitors.
+AWAKE, ROAMER, SLEEPER = range(3), 2, 3
+RESERVED_LATER = range(4, 8)
+VISITORS = range(8, 8 + 2 * WAVE)
+PRINTER, FILE_SERVER = VISITORS.stop, VISITORS.stop + 1  # reserved from the beginning, in a lived-in network
+
+ONE_LINK, CABLE, ROUTED = ("one-link", "cable", "routed")
+
+
+class Layout(NamedTuple):
+    """How many ``servers`` are linked in which way, and whether a timer declares a silent one down."""
+
+    topology: str
+    has_timer: bool
+    servers: int = 2
+    is_lived_in: bool = False  # with a key, several networks, and leases that outlast every sequence
+
+    def setup(self) -> Setup:
+        """Return the parameters of the simulation."""
+        is_routed = self.topology == ROUTED
+        first = Segment(PREFIX, RANGES[0], LEASE_S, range(VISITORS.stop), is_relayed=is_routed, is_remote=is_routed)
+        lan = Lan((first,), has_sync_cable=self.topology == CABLE, has_peer_down_timer=self.has_timer)
+        if self.is_lived_in:  # where the default timer would take two weeks
+            lan = replace(lan, segments=_lived_in(first), has_key=True, peer_down_after_s=2 * LEASE_S)
+        return Setup(
+            nodes=self.servers,
+            clients=lan.segments[-1].clients.stop,
+            lan=lan,
+            lease_s=lan.segments[0].lease_s,
+            lead_time_s=LEAD_S,
+            script=(),
+            heartbeat_s=HEARTBEAT_S,
+            pool_prefix_len=24,
+            block_bits=3,
+            spare_leases=9,
+            behaviour=ORDERLY,
+        )
+
+
+def _lived_in(first: Segment) -> tuple[Segment, ...]:
+    """Return a home network, a guest VLAN, two subnets behind one relay, and the home's IPv6 addresses and prefixes."""
+    guests, annex, overflow = (PREFIX + 256 * number for number in (1, 2, 3))
+    home = replace(
+        first,
+        lease_s=WEEK_S,
+        clients=range(FILE_SERVER + 1),
+        reservations=((PRINTER, PREFIX + 90), (FILE_SERVER, PREFIX + 10)),
+        permanent=(FILE_SERVER,),
+        class_addresses=range(PREFIX + 200, PREFIX + 204),
+    )
+    routers = range(32, 40, 2)  # those with an odd number would ask for an address too
+    return (
+        home,
+        Segment(guests, range(guests + 64, guests + 80), LEASE_S, range(20, 24)),
+        Segment(annex, range(annex + 64, annex + 67), WEEK_S, range(24, 28), is_relayed=True),
+        Segment(overflow, range(overflow + 64, overflow + 72), WEEK_S, range(0), is_relayed=True, relay=annex + 1),
+        Segment(PREFIX, usable_addresses6(network6_of(PREFIX))[:16], WEEK_S, range(28, 32), is_followed=True),
+        Segment(PREFIX, usable_prefixes(DELEGATED)[:16], WEEK_S, routers, is_followed=True),
+    )
+
+
+LAYOUTS = {
+    "one-link": Layout(ONE_LINK, True),
+    "one-link-never": Layout(ONE_LINK, False),
+    "cable": Layout(CABLE, True),
+    "cable-never": Layout(CABLE, False),
+    "routed": Layout(ROUTED, False),  # between routed servers, "auto" means "never"
+    "lived-in": Layout(ONE_LINK, True, is_lived_in=True),
+}
