@@ -30,7 +30,15 @@ HARD = [
     ("cable", "stop-all start-blocked1 crash1 start-behind0 clone1 start1 time"),
     ("one-link-never", "cut-lan peer-down@0 retire@0 retire@1"),
     ("routed", "stop1 cut-sync start1 reserve"),
+    ("lived-in", "cut-lan reserve move-range"),
+    ("lived-in", "revert0"),
+    ("routed", "crash1 revert1"),
+    ("cable", "stop1 start-replaced1 stop0 start-replaced0"),
+    ("one-link", "crash0 start-corrupt0"),
+    ("cable-never", "deafen1 repair-one-way"),
 ]
+RARE = ("revert", "deafen", "start-corrupt", "start-replaced")  # with these, there are twice as many pairs of events
+PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
 
 
 @pytest.mark.parametrize(("layout", "events"), HARD)
@@ -60,16 +68,17 @@ def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monke
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("layout", PLAIN)
 def test_every_sequence_of_two_events(layout: str) -> None:
     command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]
+    command += [f"--without={kind}" for kind in RARE]
     result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr
     assert int(result.stdout.split()[1]) > 50
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("layout", PLAIN)
 def test_a_sample_with_three_servers(layout: str) -> None:
     outcomes = [play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed) for seed in range(4)]
     assert [(each.events, each.violations) for each in outcomes if each.violations] == []

@@ -15,7 +15,8 @@ class Disk:
     The boot-time clock continues across reboots, as the daemon's store makes it appear.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_damaged: bool = False) -> None:
+        self.is_damaged = is_damaged  # until a start has set the store aside
         self.blocks: dict[int, StoredBlock] = {}
         self.leases: dict[int, StoredLease] = {}
         self.claims: dict[int, StoredClaim] = {}
@@ -70,7 +71,7 @@ class Disk:
 
     def copy(self) -> Disk:
         """Return a snapshot of the simulated disk."""
-        disk = Disk()
+        disk = Disk(is_damaged=self.is_damaged)
         disk.blocks, disk.leases = dict(self.blocks), dict(self.leases)
         disk.claims, disk.peers = dict(self.claims), dict(self.peers)
         disk.replica_sets, disk.node = dict(self.replica_sets), self.node

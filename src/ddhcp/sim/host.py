@@ -90,28 +90,44 @@ class DdhcpHost(Host):
     def start(self) -> None:
         if self.is_up:
             return
-        self.is_up = True
-        self.is_stopping = self.has_exited = False
-        self.is_on_link = self.link_is_up
-        self.incarnation += 1
         release = self.release = self.installed
         rng = random.Random(self._rng.getrandbits(64))
-        self.node = Node(self.config, rng) if release is None else release.node(self.config, rng)
+        self._run(Node(self.config, rng) if release is None else release.node(self.config, rng))
         self.joins_ddhcp_group = release is None or release.joins_ddhcp_group
         self.network.attach(self)
-        self._timer = Timer(self.engine, self._wake)
-        self._armed_for = -math.inf
-        self._outbox = HostOutbox(self)
-        self._is_committing, self._unwritten, self._is_writable = False, [], True
         self.observer.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
         if DURABLE_STORE in self.setup.without:
             self.disk = Disk()
         self._announce_client_links()
         self.feed(self.disk.start_event())
+        self.disk.is_damaged = False
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
         if self.routed_address:  # naming one member is enough
             self.feed(e.PeersNamed((routed_address_of(0 if self.number else 1),)))
+
+    def _run(self, node: Core) -> None:
+        """Begin a process with this core."""
+        self.node = node
+        self.is_up = True
+        self.is_stopping = self.has_exited = False
+        self.is_on_link = self.link_is_up
+        self.incarnation += 1
+        self._timer = Timer(self.engine, self._wake)
+        self._armed_for = -math.inf
+        self._outbox = HostOutbox(self)
+        self._is_committing, self._unwritten, self._is_writable = False, [], True
+
+    def revert_to(self, snapshot: DdhcpHost) -> None:
+        """Go on with the memory and the disk that this machine had earlier. Only its wall clock is right."""
+        assert snapshot.node is not None
+        assert snapshot.is_all_written
+        self.crash()
+        self.config, self.disk, self.clock = snapshot.config, snapshot.disk, snapshot.clock
+        self._latest, self._step_s = snapshot.now(), self.clock.step_s
+        self.clock.stand_still(self.engine.now - snapshot.engine.now)
+        self._run(snapshot.node)
+        self.feed(e.Wake() if self.link_is_up else e.ServerLinkDown())
 
     @property
     def identity(self) -> bytes:

@@ -59,6 +59,7 @@ class Network:
         self.unicast_faults = Impairment()
         self.burst: tuple[float, float] = (0.0, 0.0)
         self.cuts: dict[object, Cut] = {}
+        self.without_neighbours: set[int] = set()  # the nodes that resolve no address, and so can only multicast
         self.burst_until: dict[int, float] = {}
         self.multicasts = 0
         self.unicasts = 0
@@ -93,7 +94,7 @@ class Network:
         faults = self.unicast_faults
         if receiver is None or destination not in (receiver.address, receiver.routed_address):
             return
-        if self.cuts and self.is_cut(sender, receiver.number):
+        if sender in self.without_neighbours or (self.cuts and self.is_cut(sender, receiver.number)):
             return
         if faults.loss and self._rng.random() < faults.loss:
             return

@@ -56,7 +56,7 @@ class Site(World):
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         peer = self._by_address.get(Address(datagram.address))
-        if peer is not None and self._share_client_link(host.number, peer.number) and not self._is_lost():
+        if peer is not None and self._passes_beacon(host.number, peer.number) and not self._is_lost():
             self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
             self.engine.after(
                 CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
@@ -67,12 +67,12 @@ class Site(World):
         source = int.from_bytes(host.address, "big")
         event = Dhcp6Received(datagram.link, datagram.payload, source, datagram.port, True, host.mac)
         for peer in () if self._lan.is_routed else self._servers:
-            if peer is not host and self._share_client_link(host.number, peer.number) and not self._is_lost():
+            if peer is not host and self._passes_beacon(host.number, peer.number) and not self._is_lost():
                 self.observer.trace.log(f"n{host.number} > n{peer.number} DHCPv6 beacon on {datagram.link}")
                 self.engine.after(CLIENT_DELAY_S, peer.receive_dhcp6, event)
 
-    def _share_client_link(self, one: int, other: int) -> bool:
-        return all((one in side) == (other in side) for side in (self.split_off, self.unplugged))
+    def _passes_beacon(self, sender: int, receiver: int) -> bool:
+        return all((sender in side) == (receiver in side) for side in (self.split_off, self.unplugged))
 
     def _is_lost(self) -> bool:
         """Draw whether a packet on a client network is lost."""

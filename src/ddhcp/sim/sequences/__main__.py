@@ -18,6 +18,7 @@ def build_parser() -> argparse.ArgumentParser:
     parser.add_argument("--length", type=int, default=2, help="the most events in a sequence (default: 2)")
     parser.add_argument("--layout", choices=LAYOUTS, action="append", help="topology and mode (default: all)")
     parser.add_argument("--servers", type=int, choices=(2, 3), default=2, help="(default: 2)")
+    parser.add_argument("--without", metavar="EVENT", action="append", default=[], help="leave out a kind, as revert")
     parser.add_argument("--sample", type=int, metavar="N", help="draw N sequences for each layout instead")
     parser.add_argument("--trace", action="store_true", help="play just the given events, and print every packet")
     return parser
@@ -35,9 +36,10 @@ def main() -> int:
     """Run the command; returns 1 if a promise was broken, and 2 for an event that cannot happen."""
     options, progress, status = build_parser().parse_args(), output.Progress(is_quiet=False), 0
     for name in options.layout or LAYOUTS:
+        layout = LAYOUTS[name]._replace(servers=options.servers, without=tuple(options.without))
         played = failed = excused = 0
         try:
-            for outcome in _outcomes(options, LAYOUTS[name]._replace(servers=options.servers)):
+            for outcome in _outcomes(options, layout):
                 played, excused = played + 1, excused + bool(outcome.excused)
                 if outcome.violations:
                     failed, status = failed + 1, 1

@@ -12,6 +12,7 @@ from ...core.views import ReplicaPeerView
 from ..addresses import as_text
 from ..disk import Disk
 from ..host import DdhcpHost
+from ..machine import mac_of
 from .layouts import LEAD_S, LEASE_S, RANGES
 from .stage import ANSWERED_S, NOTICED_S, Stage
 
@@ -26,7 +27,9 @@ Event = Callable[[], None]
 
 def possible(stage: Stage) -> dict[str, Event]:
     """Return the events that can happen next, by name."""
-    return dict([*_of_servers(stage), *_of_links(stage), *_of_operator(stage), ("time", partial(_pass_time, stage))])
+    events = [*_of_servers(stage), *_of_links(stage), *_of_operator(stage)]
+    events.append(("time", partial(_pass_time, stage)))
+    return {name: event for name, event in events if not name.startswith(stage.layout.without)}
 
 
 def play(stage: Stage, name: str) -> None:
@@ -47,15 +50,19 @@ def play(stage: Stage, name: str) -> None:
 def _of_servers(stage: Stage) -> Iterator[tuple[str, Event]]:
     for host in stage.servers:
         n = host.number
+        if host.mac == mac_of(n):  # it is still the machine of the snapshot
+            yield f"revert{n}", partial(_revert, stage, host)
         if host.is_up:
             yield f"stop{n}", partial(_stop, stage, [host])
             yield f"crash{n}", partial(_crash, stage, host)
             continue
-        yield f"start{n}", host.start
+        yield f"start{n}", partial(stage.start, host)
         yield f"start-blocked{n}", partial(_start_blocked, stage, host)
         yield f"start-behind{n}", partial(_start_behind, stage, host)
-        yield f"lose-disk{n}", partial(_replace_disk, stage, host, None)
-        yield f"clone{n}", partial(_replace_disk, stage, host, stage.servers[n - 1])
+        yield f"start-corrupt{n}", partial(_start_corrupt, stage, host)
+        yield f"start-replaced{n}", partial(_start_replaced, stage, host)
+        yield f"lose-disk{n}", partial(_replace_disk, stage, host, Disk())
+        yield f"clone{n}", partial(_clone, stage, host, stage.servers[n - 1])
     if len(stage.running()) > 1:
         yield "stop-all", partial(_stop, stage, stage.running())
 
@@ -74,7 +81,7 @@ def _crash(stage: Stage, host: DdhcpHost) -> None:
 def _start_blocked(stage: Stage, host: DdhcpHost) -> None:
     """Start a server whose ports pass nothing at first. Visitors are waiting when they open."""
     stage.unplugged = frozenset((host.number,))
-    host.start()
+    stage.start(host)
     stage.run_for(BLOCKED_S)
     stage.unplugged = frozenset()
     stage.connectivity_changed()
@@ -85,20 +92,61 @@ def _start_behind(stage: Stage, host: DdhcpHost) -> None:
     """Start a server whose clock shows the time at which it went off, until it is set."""
     off_s = stage.now - stage.off_since[host.number]
     host.set_clock_behind(off_s)
-    host.start()
+    stage.start(host)
     stage.engine.after(CLOCK_SET_AFTER_S, host.step_wall_clock, off_s)
 
 
-def _replace_disk(stage: Stage, host: DdhcpHost, original: DdhcpHost | None) -> None:
-    """Give a server that is off an empty disk, or make it a clone of another."""
-    host.disk = Disk() if original is None else original.disk.copy()
-    stage.judge.disk_lost(host.number)
+def _replace_disk(stage: Stage, host: DdhcpHost, disk: Disk) -> None:
+    """Give a server another disk. A damaged one is evidence of a loss, as is an empty one beside a named partner."""
+    host.disk = disk
+    has_evidence = disk.is_damaged or (disk.node is None and bool(host.routed_address))
+    stage.judge.disk_lost(host.number, has_evidence=has_evidence)
     stage.foreign_disks.add(host.number)
     stage.are_disks_intact = False
-    if original is not None:
-        host.copy_clock(original)
-        host.change_mac()
-        stage.configure(host, stage.version_at[original.number])
+
+
+def _clone(stage: Stage, host: DdhcpHost, original: DdhcpHost) -> None:
+    _replace_disk(stage, host, original.disk.copy())
+    host.copy_clock(original)
+    host.change_mac()
+    stage.configure(host, stage.version_at[original.number])
+
+
+def _start_corrupt(stage: Stage, host: DdhcpHost) -> None:
+    _replace_disk(stage, host, Disk(is_damaged=True))
+    _start_before_visitors(stage, host)
+
+
+def _start_replaced(stage: Stage, host: DdhcpHost) -> None:
+    """Start a new machine that has only the configuration and the IP addresses of its predecessor."""
+    _replace_disk(stage, host, Disk())
+    host.change_mac()
+    _start_before_visitors(stage, host)
+
+
+def _start_before_visitors(stage: Stage, host: DdhcpHost) -> None:
+    stage.start(host)
+    stage.connectivity_changed()
+    stage.run_for(NOTICED_S)
+    if not stage.is_whole():  # a partner that has free addresses may always answer first
+        stage.fill()
+
+
+def _revert(stage: Stage, host: DdhcpHost) -> None:
+    """Revert a virtual machine to a snapshot with memory from before the first event. Visitors come around that."""
+    stage.wave()
+    stage.run_for(NOTICED_S)
+    beginning = Stage(stage.layout)  # runs are deterministic, and a compiled core cannot be copied
+    beginning.schedule()
+    snapshot = beginning.servers[host.number]
+    _replace_disk(stage, host, snapshot.disk)
+    host.revert_to(snapshot)
+    stage.version_at[host.number] = 0
+    stage.connectivity_changed()
+    stage.wave()
+    stage.run_for(NOTICED_S)
+    if stage.is_whole():
+        _expect_partners(stage, "after a revert")
 
 
 # --- links and time ---------------------------------------------------------------------------------
@@ -110,11 +158,17 @@ def _of_links(stage: Stage) -> Iterator[tuple[str, Event]]:
             yield f"repair-{link}", partial(stage.cuts.remove, link)
         else:
             yield f"cut-{link}", partial(stage.cuts.add, link)
+    if stage.deaf:
+        yield "repair-one-way", stage.deaf.clear
+    elif len(stage.cuts) < len(stage.links):
+        for host in stage.running():
+            yield f"deafen{host.number}", partial(stage.deaf.add, host.number)
 
 
 def _pass_time(stage: Stage) -> None:
     """Let several short lease times pass, after which only a longer lease justifies a wait."""
     is_served = False
+    were_all_down = all(peer.state == "down" for host in stage.running() for peer in stage.status(host).peers)
     for seconds in LONG_TIME_S:
         for _ in range(parts := math.ceil(seconds / LEAD_S)):
             stage.run_for(seconds / parts)
@@ -124,6 +178,10 @@ def _pass_time(stage: Stage) -> None:
     left_s = 4 * (stage.setup.lease_s - LEASE_S)
     if any(view.recovering_s > left_s or view.unconfirmed_s > 0 for view in views):
         stage.judge.waits("a server waits for more than four lease times")
+    if any(view.takeover_s > 4 * stage.setup.lease_s for view in views):
+        stage.judge.waits("a takeover is more than four lease times away")
+    if views and were_all_down and not is_served:
+        stage.judge.waits("a network with short leases serves no new client, four lease times after a verdict")
     # A partner that is missing and not down is a reason for which the status names a command or a repair.
     has_reason = any(peer.state == "unreachable" or peer.ends_s for view in views for peer in view.peers)
     if views and not is_served and not has_reason:
@@ -151,6 +209,7 @@ def _give_verdict(
     stage: Stage, host: DdhcpHost, peer: ReplicaPeerView, command: type[DeclarePeerDown | RetirePeer]
 ) -> None:
     host.feed(command(peer.address))
+    stage.judge.overruled(host.number)
     stage.judge.misled.update(other.number for other in stage.servers if other.identity == peer.address)
 
 
@@ -195,17 +254,23 @@ def finish(stage: Stage) -> None:
     stage.fill()
     stage.observer.trace.log("### everything is repaired")
     stage.cuts.clear()
+    stage.deaf.clear()
     stage.connectivity_changed()
     for host in stage.servers:
-        host.start()
+        stage.start(host)
     stage.run_for(NOTICED_S)
     stage.exercise()
     stage.fill()
+    _expect_partners(stage, "although everything is repaired")
     for host in stage.servers:
         view = stage.status(host)
-        up = [peer for peer in view.peers if peer.state == "up"]
-        if len(up) != len(stage.servers) - 1:
-            stage.judge.waits(f"n{host.number} has {len(up)} partners, although everything is repaired")
-        elif stage.are_disks_intact and (view.standing != "current" or any(x.phase != "normal" for x in view.peers)):
+        if stage.are_disks_intact and (view.standing != "current" or any(x.phase != "normal" for x in view.peers)):
             stage.judge.waits(f"n{host.number} still waits, although all have synchronised their intact disks")
         host.check_invariants()
+
+
+def _expect_partners(stage: Stage, when: str) -> None:
+    for host in stage.servers:
+        up = sum(peer.state == "up" for peer in stage.status(host).peers)
+        if up != len(stage.servers) - 1:
+            stage.judge.waits(f"n{host.number} has {up} partners {when}")

@@ -9,6 +9,7 @@ from ..addresses import as_text
 from ..observer import Observer
 
 REPLICATED_S = 20.0  # after a renewal
+HOLDS_BACK_S = 105.0  # the wait for a partner, less a margin
 
 
 @dataclass(slots=True)
@@ -40,14 +41,34 @@ class Judge:
         self.misled: set[int] = set()
         self.excused = 0
         self.is_blind = False
+        # The servers with evidence that they have forgotten leases, and until when each has to expect a partner.
+        self._warned_until: dict[int, float] = {}
+        self._unstarted: set[int] = set()  # those that will find the evidence at their next start
 
-    def note_blind(self) -> None:
+    def note_blind(self, server: int) -> None:
         """Apply the one excuse: a misled server has answered a client without hearing a partner.
 
         To such a server, the situation looks the same as one in which it is the only server left, and has to answer.
-        The leases that it grants then, and those that run then, may be duplicated.
+        The leases that it grants then, and those that run then, may be duplicated. A server that knows of its loss
+        has this excuse only after it has waited, and has seen no partner serve for as long.
         """
-        self.is_blind = True
+        if self._observer.engine.now >= self._warned_until.get(server, 0.0):
+            self.is_blind = True
+
+    def started(self, server: int) -> None:
+        """Record a start, at which a server finds any evidence of a loss."""
+        if server in self._unstarted:
+            self._unstarted.remove(server)
+            self._warned_until[server] = self._observer.engine.now + HOLDS_BACK_S
+
+    def partner_served(self, servers: set[int]) -> None:
+        """Record that these servers could see a client choose another server."""
+        for server in servers & self._warned_until.keys():
+            self._warned_until[server] = self._observer.engine.now + HOLDS_BACK_S
+
+    def overruled(self, server: int) -> None:
+        """Record that the operator has told a server to expect no partner."""
+        self._warned_until.pop(server, None)
 
     def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, witnesses: set[int]) -> None:
         """Record an ACK, and check that no other client holds the address."""
@@ -69,13 +90,18 @@ class Judge:
     def synchronised(self, servers: set[int]) -> None:
         """Record that all servers say that they store each other's leases."""
         self.misled.clear()
+        self._warned_until.clear()
         for lease in self.leases.values():
             if lease.stored_until and self._observer.engine.now > lease.granted_at + REPLICATED_S:
                 lease.stored_until, lease.witnesses = dict.fromkeys(servers, lease.until), set(servers)
 
-    def disk_lost(self, server: int) -> None:
+    def disk_lost(self, server: int, *, has_evidence: bool) -> None:
         """Record that a server no longer stores what it has acknowledged."""
         self.misled.add(server)
+        self._warned_until.pop(server, None)
+        self._unstarted.discard(server)
+        if has_evidence:
+            self._unstarted.add(server)
         for lease in self.leases.values():
             lease.stored_until.pop(server, None)
             lease.witnesses.discard(server)

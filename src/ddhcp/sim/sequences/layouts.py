@@ -34,6 +34,7 @@ class Layout(NamedTuple):
     has_timer: bool
     servers: int = 2
     is_lived_in: bool = False  # with a key, several networks, and leases that outlast every sequence
+    without: tuple[str, ...] = ()  # the beginnings of the names of events that do not happen
 
     def setup(self) -> Setup:
         """Return the parameters of the simulation."""

@@ -7,6 +7,7 @@ import math
 from dataclasses import replace
 
 from ...core import Node
+from ...core.effects import SendDhcp
 from ...core.views import RedundancyView
 from ...dhcp import Message
 from ...dhcp import constants as c
@@ -44,6 +45,7 @@ class Stage(Site):
         self.servers = self._servers
         self.judge = Judge(self.observer)
         self.cuts: set[str] = set()
+        self.deaf: set[int] = set()  # the servers that get no frame from the others, on any link
         self.versions = [segment]  # of the first network in the shared configuration
         self.version_at = [0] * layout.servers
         self.off_since = [math.inf] * layout.servers
@@ -82,6 +84,12 @@ class Stage(Site):
         self.run_for(NOTICED_S)
         self.look_at_status()
 
+    def start(self, host: DdhcpHost) -> None:
+        """Start a server unless it runs."""
+        if not host.is_up:
+            self.judge.started(host.number)
+            host.start()
+
     # --- links ------------------------------------------------------------------------------------
 
     @property
@@ -91,20 +99,31 @@ class Stage(Site):
 
     def _can_send(self, one: int, other: int) -> bool:
         is_across = (one == self._sides[1].number) != (other == self._sides[1].number)
-        return not (is_across and self.links[-1] in self.cuts) and not self.unplugged & {one, other}
+        is_cut = is_across and self.links[-1] in self.cuts
+        return not is_cut and not self.unplugged & {one, other} and other not in self.deaf
+
+    def _passes_beacon(self, sender: int, receiver: int) -> bool:
+        return super()._passes_beacon(sender, receiver) and receiver not in self.deaf
+
+    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
+        needs_arp = datagram.mac is None and datagram.address in self._by_address
+        return (needs_arp and host.number in self.network.without_neighbours) or super().send_to_server(host, datagram)
 
     def _can_synchronise(self, one: DdhcpHost, other: DdhcpHost) -> bool:
-        return one.is_up and other.is_up and self._can_send(one.number, other.number)
+        is_open = self._can_send(one.number, other.number) and self._can_send(other.number, one.number)
+        return one.is_up and other.is_up and is_open
 
     def _hears(self, one: DdhcpHost, other: DdhcpHost) -> bool:
-        # Beacons mean nothing to a server that has forgotten their sender.
-        has_beacons = self.layout.topology != ROUTED and one.number not in self.foreign_disks
-        is_near = other.is_up and has_beacons and self._share_client_link(one.number, other.number)
-        return is_near or self._can_synchronise(one, other)
+        if one.number in self.foreign_disks:  # it may have forgotten the sender
+            return self._can_synchronise(one, other)
+        has_beacons = self.layout.topology != ROUTED and self._passes_beacon(other.number, one.number)
+        return other.is_up and (has_beacons or self._can_send(other.number, one.number))
 
     def connectivity_changed(self) -> None:
         """Apply the cuts, and pass the shared configuration on between servers that reach each other."""
         self.split_off = frozenset([self._sides[1].number] if LAN in self.cuts else [])
+        if self.layout.topology != ROUTED:  # the answers to ARP and neighbour discovery are lost too
+            self.network.without_neighbours = set(self.deaf)
         if self.layout.topology == CABLE and len(self.servers) == 2:  # a direct one
             for host in self.servers:
                 host.set_link(SERVER_LINK not in self.cuts)
@@ -162,9 +181,12 @@ class Stage(Site):
         server = self.servers[granter]
         unheard = [other for other in self.servers if other is not server and not self._hears(server, other)]
         # With the timer, any partition looks like a death; a client that changes sides then misleads its first server.
-        has_crossed = self.layout.has_timer and client is self._roamer and any(other.is_up for other in unheard)
+        apart = [other for other in unheard if other.is_up and not self._hears(other, server)]
+        has_crossed = self.layout.has_timer and client is self._roamer and bool(apart)
         if unheard and (granter in self.judge.misled or (has_crossed and not self._is_stop_known())):
-            self.judge.note_blind()
+            self.judge.note_blind(granter)
+        if client_state == "requesting" and not isinstance(client, Client6):  # its REQUEST has named the server
+            self.judge.partner_served({x.number for x in self.running() if x is not host and self.reaches(client, x)})
         is_short = client.lease_ends_at <= self.now + LEAD_S  # every server allows for such a lease
         witnesses = {other.number for other in self.servers if is_short or other not in unheard}
         self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, witnesses)
@@ -231,6 +253,10 @@ class Stage(Site):
             client.go_off()
         return [self._segments[client.number] for client in visitors if client.holds_address]
 
+    def wave(self) -> list[Segment]:
+        """Let visitors come to every network, like :meth:`visit`."""
+        return self.visit(self._visitors + self._further_visitors)
+
     def address_in_use(self, client: Client) -> int:
         usable = self._segments[client.number].usable(len(self.servers))
         return next((address for address in reversed(self.judge.leases) if address in usable), 0)
@@ -239,7 +265,7 @@ class Stage(Site):
         """Let visitors come until they get no more leases. Returns the networks in which any got one."""
         self.look_at_status()
         networks: set[Segment] = set()
-        while self.running() and (served := self.visit(self._visitors + self._further_visitors)):
+        while self.running() and (served := self.wave()):
             networks.update(served)
             if len(served) < WAVE:
                 break
