@@ -17,7 +17,7 @@ from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
 from ..ownership.multicast_claims import INQUIRIES
-from ..pool import FIRST_SLOT, Pool
+from ..pool import FIRST_SLOT, Pool, dotted
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
@@ -106,6 +106,13 @@ class Inspection(Component):
             ids[self._context.address] = self._context.node_id
         is_unique = all(each[4:6] != node_id[4:6] for node, each in ids.items() if node != address)
         return f"{name}-{(node_id[4:6] if is_unique else address[-6:]).hex()}"
+
+    def client_address(self, node: NodeIdentity) -> str:
+        """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""
+        if node == self._context.address:
+            return next((dotted(link.address) for link in self._policies.links.values() if link.address), "")
+        peer = self._peers.get(node)
+        return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""
