@@ -30,8 +30,8 @@ LAYERS = {
         "dhcp6"
     ),
     "ddhcp.daemon": (
-        "logs process runtime hooks links registry host_names effect_runner shared_config "
-        "cluster api alerts names http control_socket core_config cli setup"
+        "logs process runtime hooks links registry host_names effect_runner shared_config core_config config_review "
+        "cluster api alerts names http control_socket cli setup"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.

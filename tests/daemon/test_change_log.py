@@ -55,7 +55,8 @@ def test_every_node_knows_when_who_where_and_what(cluster: Cluster, tmp_path: Pa
     assert (first["by"], first["node"], first["command"]) == ("root", "roof-west", "config-set")
     assert began <= first["at"] <= time.time()
     assert second["by"] == "token admin"
-    assert second["changes"] == [{"key": "dhcp.lease-time", "before": '"1h"', "after": '"2h"'}]
+    field = {"name": "dhcp.lease-time", "title": "Lease time", "before": "1h", "after": "2h"}
+    assert second["changes"] == [{"key": "dhcp.lease-time", "before": '"1h"', "after": '"2h"', "fields": [field]}]
 
 
 def test_each_of_the_last_versions_restores(cluster: Cluster) -> None:

@@ -466,6 +466,7 @@ class Peer(NamedNode):
     refreshes: Count
     loss: Annotated[float | None, "Estimated fraction of the peer's announcements that were lost"]
     has_key: Annotated[bool, "Whether the peer's messages are authenticated with the swarm key"]
+    dashboard: NotRequired[Annotated[str, "The URL of a partner's dashboard"]]
 
 
 class Peers(TypedDict):
@@ -502,6 +503,7 @@ class Draining(TypedDict):
 class Reloaded(TypedDict, total=False):
     applied: Annotated[list[str], "The changed settings that are in force now"]
     needs_restart: list[str]
+    warnings: Annotated[list[str], "What the new file makes worse for clients"]
 
 
 class Event(TypedDict):
@@ -605,8 +607,16 @@ class SubnetSettings(SubnetLists):
 # --- the shared configuration ---------------------------------------------------------------------
 
 
+class ChangedField(TypedDict):
+    name: str
+    title: str
+    before: str | None
+    after: str | None
+
+
 class ChangedEntry(TypedDict):
     key: str
+    fields: NotRequired[Annotated[list[ChangedField], "The fields that differ, as text"]]
     before: str | None
     after: str | None
 
@@ -642,10 +652,18 @@ class AffectedLease(TypedDict):
     client: Annotated[str | None, "Untrusted text"]
 
 
+class Override(TypedDict):
+    key: str
+    where: str
+    value: str
+
+
 class Change(Difference, total=False):
     superseded: Annotated[list[str], "Keys that a concurrent change overwrote"]
     nodes: Annotated[Confirmations, "Absent after a dry run"]
     warning: Annotated[str, "What the absence of a partner means for the change"]
+    warnings: Annotated[list[str], "What the change makes worse for clients, and what of it has no effect"]
+    overrides: Annotated[list[Override], "Entries whose own values take precedence over a changed global one"]
     clients_affected: Annotated[Count, "Running leases whose address the change takes away"]
     affected: Annotated[list[AffectedLease], "The first of those leases"]
 

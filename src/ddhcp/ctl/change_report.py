@@ -49,8 +49,14 @@ def consequences(reply: Object, limit: int | None) -> Iterator[str]:
     if reply.get("kept"):
         yield f"Kept {reply['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
     yield from overrides(reply)
+    yield from warnings(reply)
     if count := reply.get("clients_affected"):
         yield "1 client loses its address." if count == 1 else f"{count} clients lose their addresses."
+
+
+def warnings(reply: Object) -> Iterator[str]:
+    """Format what a change makes worse for clients."""
+    return (f"warning: {each}" for each in reply.get("warnings", ()))
 
 
 def log_entry(entry: Object) -> Iterator[str]:
@@ -81,7 +87,7 @@ def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[st
     if key.startswith("deny "):
         yield f"{'+' if after else '-'} {key}"
     elif " " in key and (after or before or "").startswith("{"):
-        old, new = (tomllib.loads(f"v = {value or '{}'}")["v"] for value in (before, after))
+        old, new = (_with_dotted_options(tomllib.loads(f"v = {value or '{}'}")["v"]) for value in (before, after))
         yield f"{' ' if old and new else '+' if new else '-'} {key}"
         for name in old | new:
             for sign, fields in (("-", old), ("+", new)):
@@ -89,6 +95,14 @@ def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[st
                     yield f"{sign}     {name} = {toml(fields[name])}"
     else:
         yield from (f"{sign} {key} = {value}" for sign, value in (("-", before), ("+", after)) if value is not None)
+
+
+def _with_dotted_options(table: Object) -> Object:
+    found: dict[str, object] = {}
+    for name, value in table.items():
+        is_table = value and isinstance(value, dict)
+        found |= {f"{name}.{option}": each for option, each in value.items()} if is_table else {name: value}
+    return found
 
 
 def confirmations(reply: Object) -> Iterator[str]:

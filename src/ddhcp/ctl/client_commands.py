@@ -7,7 +7,7 @@ import contextlib
 import sys
 
 from ..console.durations import duration
-from .change_report import confirmations, difference, print_lines
+from .change_report import confirmations, difference, print_lines, warnings
 from .client_lookup import ClientLookup
 from .config_commands import change, read_input
 from .connection import CtlError
@@ -23,6 +23,7 @@ def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
         print_lines(*would, "Dry run: nothing was changed.")
     else:
         print_lines(*lines, *confirmations(reply))
+    print_lines(*warnings(reply))
     if reply.get("warning"):
         print_lines(f"warning: {reply['warning']}")
     return reply

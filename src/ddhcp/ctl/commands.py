@@ -351,6 +351,8 @@ def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
         print(f"in force now: {safe(', '.join(found['applied'])) or 'nothing new'}")
         if found["needs_restart"]:
             print(f"needs a restart: {safe(', '.join(found['needs_restart']))}")
+        for warning in found.get("warnings", ()):
+            print(f"warning: {safe(warning)}")
     return found
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import json
 import sys
-from contextlib import nullcontext
+import tomllib
+from contextlib import nullcontext, suppress
 
 from ..console.output import showing_wait
 from ..control_protocol.protocol import MAX_REQUEST
@@ -82,12 +84,12 @@ def change(
 
 
 def _confirmed_change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
-    """Like :func:`change`, but on a terminal ask first if clients would lose their addresses."""
+    """Like :func:`change`, but on a terminal ask first if clients would lose their addresses or come to harm."""
     arguments["base_version"] = options.base_version
     is_previewed = False
     if is_interactive(options):
         planned = _send(daemon, command, dry_run=True, **arguments)
-        if is_previewed := bool(planned.get("clients_affected")):
+        if is_previewed := bool(planned.get("clients_affected") or planned.get("warnings")):
             print_lines(*consequences(planned, MAX_CHANGES))
             if ask("Apply on all nodes? [y/N]") != "y":
                 raise CtlError("cancelled; nothing was changed")
@@ -126,7 +128,16 @@ def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
         return _confirmed_change(daemon, options, "config-set", values=dict.fromkeys(options.items))
     if not all("=" in item for item in options.items):
         raise CtlError("write KEY=VALUE, for example: ddhcpctl config set dns-servers=10.0.0.53")
-    return _confirmed_change(daemon, options, "config-set", values=dict(item.split("=", 1) for item in options.items))
+    values = {key: _value(text) for key, text in (item.split("=", 1) for item in options.items)}
+    return _confirmed_change(daemon, options, "config-set", values=values)
+
+
+def _value(text: str) -> object:
+    """Read a value as ``config show`` prints it, or else leave it as text."""
+    if text.lstrip().startswith(("[", "{", '"')):
+        with suppress(ValueError, TypeError, RecursionError):
+            return json.loads(json.dumps(tomllib.loads(f"value = {text}")["value"]))  # no request can hold a date
+    return text
 
 
 def rollback(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, ip_network
-from typing import Final, NamedTuple
+from typing import Final
 
 from ..core import Node, NodeConfig
 from ..core.address_set import AddressSet
@@ -37,11 +37,7 @@ MAX_WARNINGS: Final = 20  # about one change; further ones are counted
 _REVIEWED_IN_HOSTS: Final = frozenset(each.name for each in (dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6, *dhcp.PROFILE))
 
 
-class Server(NamedTuple):
-    """This server or a partner, with the IP addresses of its machine."""
-
-    name: str
-    addresses: Sequence[str]
+Servers = Mapping[str, Sequence[str]]  # the IP addresses of each server, by its name
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +46,7 @@ class Site:
 
     clients: Sequence[Interface]  # the ready ones of ``client-interfaces``
     links: Sequence[ClientLink]  # of those, and of the interfaces that ``auto-interfaces`` would add
-    servers: Sequence[Server] = ()  # all that there are; empty if some are unknown
+    servers: Servers = field(default_factory=dict)  # all that there are; empty if some are unknown
 
 
 def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
@@ -108,23 +104,23 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
             yield from _about_servers(settings, tables[subnet.network], site.servers)
 
 
-def _about_options(subnet: SubnetReach, told: Told, servers: Sequence[Server]) -> Iterator[Problem]:
+def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterator[Problem]:
     place, link = dhcp.GLOBAL_OPTIONS.place, next(iter(subnet.links), None)
     clients = f"clients on {link}, in {subnet.network}," if link else f"clients in {subnet.network}"
     if lacking := [name for name, lacks in (("routers", told.lacks_router), ("dns-servers", told.lacks_dns)) if lacks]:
         reason = f"{clients} get no {' and no '.join(lacking)}"
         yield Problem(f'{reason}; set them, or set them to "" if this is intended', place)
-    for server in servers if len(servers) > 1 and told.dns_servers else ():
-        if set(told.dns_servers) <= set(server.addresses):
-            yield Problem(f"{clients} resolve no name while {server.name} is down; add a second DNS server", place)
+    for name, addresses in servers.items() if len(servers) > 1 and told.dns_servers else ():
+        if set(told.dns_servers) <= set(addresses):
+            yield Problem(f"{clients} resolve no name while {name} is down; add a second DNS server", place)
 
 
-def _about_servers(settings: Settings, subnet: Entry, servers: Sequence[Server]) -> Iterator[Problem]:
+def _about_servers(settings: Settings, subnet: Entry, servers: Servers) -> Iterator[Problem]:
     """Report the servers that a subnet's clients cannot reach, neither on a link nor through a relay agent."""
     if subnet.get(dhcp.SUBNET_RELAYS) or settings[dhcp.RELAYS] or subnet.has(dhcp.SUBNET_INTERFACE):
         return
     network = ip_network(str(subnet.get(dhcp.SUBNET_NETWORK)))
-    outside = [each.name for each in servers if not any(x in network for x in _ipv4_addresses(each))]
+    outside = [name for name, each in servers.items() if not any(x in network for x in _ipv4_addresses(each))]
     if len(outside) == len(servers):
         yield Problem("no server has an address in this subnet; give them one, or set relays", subnet.place)
     elif outside and len(servers) - len(outside) == 1 and network not in settings[dhcp.SINGLE_SERVER_SUBNETS]:
@@ -132,8 +128,8 @@ def _about_servers(settings: Settings, subnet: Entry, servers: Sequence[Server])
         yield Problem(reason, subnet.place)
 
 
-def _ipv4_addresses(server: Server) -> Iterator[IPv4Address]:
-    for text in server.addresses:
+def _ipv4_addresses(texts: Iterable[str]) -> Iterator[IPv4Address]:
+    for text in texts:
         with contextlib.suppress(ValueError):
             yield IPv4Address(text)
 
@@ -141,7 +137,7 @@ def _ipv4_addresses(server: Server) -> Iterator[IPv4Address]:
 # --- what a change makes worse ----------------------------------------------------------------------
 
 
-def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], servers: Sequence[Server]) -> list[str]:
+def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], servers: Servers) -> list[str]:
     """Return the warnings that an edit of the shared entries ``keys`` adds. Safe in a thread.
 
     Other reservations are not looked at, so that an edit beside thousands of them stays quick.
@@ -160,11 +156,11 @@ def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], serv
 
 def reload_warnings(before: Effective, after: Effective) -> list[str]:
     """Return the warnings that a new version of the server's own file adds. Safe in a thread."""
-    return _added((before, before.local.all_of(dhcp.RESERVATION)), (after, after.local.all_of(dhcp.RESERVATION)), ())
+    return _added((before, before.local.all_of(dhcp.RESERVATION)), (after, after.local.all_of(dhcp.RESERVATION)), {})
 
 
 def _added(
-    before: tuple[Effective, Sequence[Entry]], after: tuple[Effective, Sequence[Entry]], servers: Sequence[Server]
+    before: tuple[Effective, Sequence[Entry]], after: tuple[Effective, Sequence[Entry]], servers: Servers
 ) -> list[str]:
     """Compare two configurations, each with the reservations that matter."""
     found = _lines(*after, servers)
@@ -172,7 +168,7 @@ def _added(
     return [line for line in found if line not in known]
 
 
-def _lines(effective: Effective, hosts: Sequence[Entry], servers: Sequence[Server]) -> list[str]:
+def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
     """Format the warnings with the names of their entries, which unlike positions stay the same in an edit."""
     placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
     settings, config = effective.settings.with_entries(dhcp.RESERVATION, placed), effective.config

@@ -245,7 +245,8 @@ class Loop:
 
         request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
-        self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
+        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
+        self._cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
         self._control_handler.http_file_errors = access.file_errors
 
     def open_names(self, config: NamesConfig | None, store: Path | None) -> None:

@@ -116,8 +116,6 @@ class ClientCommands:
         host = host_argument(arguments)
         if host.subnet is not None and not self._hosts.is_subnet(host.subnet):
             raise RequestError(f"{host.subnet} is no subnet of this swarm; see: ddhcpctl subnets")
-        if isinstance(host.address, IPv4Address):
-            require_reservable(self._node, host.address)
         if isinstance(host.address, IPv6Address) and (suffix := self._hosts.as_reserved(host.address)) != host.address:
             return replace(host, address=suffix, subnet=None)
         return host
@@ -146,7 +144,8 @@ class ClientCommands:
 
         def name_row(error: Exception) -> Exception:
             key, _, reason = str(error).removeprefix(IPV6).partition(": ")
-            return RequestError(f"{place_of[key]}: {reason}") if key in place_of else error
+            kind = error.kind if isinstance(error, RequestError) else "bad-request"
+            return RequestError(f"{place_of[key]}: {reason}", kind) if key in place_of else error
 
         return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
 
@@ -215,12 +214,6 @@ class ClientCommands:
             client.address
         )
         return settled(_released_fields(client))
-
-
-def require_reservable(node: Node, address: IPv4Address) -> None:
-    """Raise :class:`RequestError` if no host could get this address."""
-    if node.inspect.is_reserved(Address(int(address))) and not node.inspect.is_for_a_host(Address(int(address))):
-        raise RequestError(f"{address} belongs to a server or router, or is held back", "conflict")
 
 
 def _subject(device: bytes, subnet: edits.Network | None) -> str:

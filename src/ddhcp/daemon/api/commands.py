@@ -154,7 +154,7 @@ class Api:
             "config-restore": lambda arguments: self._config.restore(arguments),
             "config-resolve": lambda arguments: self._config.resolve(arguments),
             "config-entries": lambda arguments: list_entries(self._config, arguments),
-            "set-entry": lambda arguments: set_entry(node, self._config, arguments),
+            "set-entry": lambda arguments: set_entry(self._config, arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "peer-down": lambda arguments: declare_peer_down(node, self._feed(arguments), arguments, clock()),
@@ -218,6 +218,7 @@ class Api:
             confirmations,
             lambda arguments: self.answer({**arguments, "command": "leases"}),
             self._clock,
+            self.cluster.evidence,
         )
 
     @cached_property
@@ -450,6 +451,8 @@ class Api:
         for row, peer in zip(rows, reversed(peers[-limit:]), strict=True):
             if peer.state == "up" and is_silent(peer.address, now - peer.heard_ago_s):
                 row["state"] = "silent"
+            if url := self.cluster.evidence.dashboard_of(peer.address):
+                row["dashboard"] = url
         return {"peers": rows, "left_out": len(peers) - len(rows)}
 
     def _events(self, arguments: Arguments) -> Answer:

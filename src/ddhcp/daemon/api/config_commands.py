@@ -18,21 +18,25 @@ from ...settings.options import ipv6_addresses
 from ...settings.options6 import DNS_SERVERS
 from ...settings.value_types import excerpt
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
+from ..cluster.evidence import Evidence
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import change_log, document, edits, entries, labels
 from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
 from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
+from . import edit_rules
 from .affected_clients import AffectedClients, ListLeases, Losses, may_take_addresses
 from .arguments import (
     Answer,
     Arguments,
     RequestError,
 )
+from .forms.difference import changed_fields
 from .health import Problem, finding
 from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
+from .subnets import node_name
 from .upload import Upload
 
 if TYPE_CHECKING:
@@ -49,9 +53,15 @@ class ConfigCommands:
     """Implements the control commands ``config-*``, ``set-subnet`` and ``subnet-settings``."""
 
     def __init__(
-        self, node: Node, manager: ConfigManager, confirmations: Confirmations, leases: ListLeases,
+        self,
+        node: Node,
+        manager: ConfigManager,
+        confirmations: Confirmations,
+        leases: ListLeases,
         clock: Callable[[], float],
-    ) -> None:  # fmt: skip
+        evidence: Evidence,
+    ) -> None:
+        self._evidence = evidence
         self._leases = leases
         self._node = node
         self.manager = manager
@@ -66,16 +76,20 @@ class ConfigCommands:
         may_be_inactive: Callable[[str], bool] = lambda key: False,
         *,
         counts_clients: bool = False,
+        is_document: bool = False,
     ) -> Deferred[Answer]:
         """Apply a configuration edit and report which nodes confirmed it. Honours ``dry_run`` and ``base_version``.
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
         ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
-        A dry run always does.
+        A dry run always does. ``is_document``: the edit is a file or an earlier version, which keeps its structure,
+        and is not refused for one useless reservation.
         """
         dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
         base = arguments.get("base_version")
+
+        objections: list[RequestError] = []
 
         def make_on_base(shared: RecordMap) -> Changes:
             if base not in (None, shared.version):
@@ -83,12 +97,16 @@ class ConfigCommands:
                     f"the shared configuration has changed since version {base}, so nothing was applied; "
                     "see: ddhcpctl config log", "conflict",
                 )  # fmt: skip
-            return make(shared)
+            changes = edit_rules.with_suffixes(self._node, make(shared))
+            objections.extend(edit_rules.objections(self._node, shared.values, changes))
+            if objections and not is_document:
+                raise objections[0]
+            return changes if is_document else edit_rules.with_ranges_in_subnets(shared.values, changes)
 
         def report(edit: Edit) -> Deferred[Answer]:
-            if not (counts_clients or dry_run):
-                return confirm(edit)
-            return both(self._count_clients(edit), confirm(edit)).map(lambda x: x[1] | x[0].as_json())
+            losses = self._count_clients(edit) if counts_clients or dry_run else None
+            answer = both(confirm(edit), self._review(edit, objections, dry_run=dry_run)).map(lambda x: x[0] | x[1])
+            return answer if losses is None else both(losses, answer).map(lambda x: x[1] | x[0].as_json())
 
         def confirm(edit: Edit) -> Deferred[Answer]:
             changed = change_log.difference_of(edit.before, edit.changes)
@@ -101,6 +119,28 @@ class ConfigCommands:
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
+
+    def _review(self, edit: Edit, objections: list[RequestError], *, dry_run: bool) -> Deferred[Answer]:
+        """Find what an edit makes worse for clients, and what of it has no effect."""
+        from ..config_review import abridged, edit_warnings  # lazy, for less memory
+
+        if edit.configurations is None:
+            return settled({"warnings": []})
+        (before, after), servers = edit.configurations, self._servers()
+        # After the edit, each server reports this with its confirmation.
+        overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
+        found = [*map(str, objections), *(f"{x} is not in force here: {after.overridden[x]}" for x in overridden)]
+        return self.manager.runtime.background(
+            lambda: {"warnings": abridged([*found, *edit_warnings(before, after, edit.changes, servers)])}
+        )
+
+    def _servers(self) -> dict[str, list[str]]:
+        """Return the IP addresses of each server by its name; nothing unless all servers have reported theirs."""
+        node, latest = self._node, self._evidence.latest
+        peers = [peer.address for peer in node.inspect.known_peers(self._clock())]
+        found = {node_name(node, peer): latest[peer].report.identifiers for peer in peers if peer in latest}
+        found[node_name(node, node.inspect.address)] = self._evidence.addresses()
+        return found if len(found) == len(peers) + 1 else {}
 
     def _warning(self, changed: Difference) -> str | None:
         """Say what the absence of a partner means for a change, if anything."""
@@ -166,6 +206,7 @@ class ConfigCommands:
 
     def _may_replace(self, shared: RecordMap, prune: bool, values: Values) -> bool:
         result = {**self.manager.consistent_values(shared), **edits.replace_all(shared.values, values, prune=prune)}
+        result = dict(edit_rules.with_suffixes(self._node, result))
         return self.manager.accepts({key: value for key, value in result.items() if value is not None})
 
     def merge(self, arguments: Arguments) -> Deferred[Answer]:
@@ -180,7 +221,9 @@ class ConfigCommands:
     def _change_by(
         self, upload: Upload, make: Callable[[RecordMap], Changes], arguments: Arguments
     ) -> Deferred[Answer]:
-        changed = self.change(make, arguments, CONFIRM_BULK_S, upload.is_inactive, counts_clients=True)
+        changed = self.change(
+            make, arguments, CONFIRM_BULK_S, upload.is_inactive, counts_clients=True, is_document=True
+        )
         return changed.map_error(upload.with_line).map(upload.with_ignored)
 
     def remove(self, arguments: Arguments) -> Deferred[Answer]:
@@ -242,11 +285,13 @@ class ConfigCommands:
             wanted = {**self.manager.consistent_values(past), **labels.values_of(past)}
             return edits.restore({**shared.values, **labels.values_of(shared)}, wanted)
 
-        return self.change(make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True)
+        return self.change(
+            make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True, is_document=True
+        )
 
     def rollback(self, arguments: Arguments) -> Deferred[Answer]:
         """Undo the most recent configuration change."""
-        return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True)
+        return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True, is_document=True)
 
     def resolve(self, arguments: Arguments) -> Deferred[Answer]:
         """Clear the shared configuration's edit conflicts, or those of ``keys``, keeping the values in force."""
@@ -317,6 +362,10 @@ class ConfigCommands:
         manager, found = self.manager, []
         if manager.save_error:
             found.append(finding("config-not-saved", f"This node {manager.save_error}."))
+        if stranded := manager.effective.stranded_hosts():
+            first = f"{min(stranded)}: {stranded[min(stranded)]}"
+            text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)} ({first})."
+            found.append(finding("own-reservations-invalid", text))
         hosts = {key: why for key, why in manager.inactive().items() if key.startswith(_HOSTS)}
         others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
         conflicts = {
@@ -445,7 +494,7 @@ def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
 
 def _difference_row(key: str, before: str | None, after: str | None) -> Answer:
     show = labels.display if key.startswith(LABEL) else entries.display
-    return {"key": key, "before": show(before), "after": show(after)}
+    return {"key": key, "before": show(before), "after": show(after), "fields": changed_fields(key, before, after)}
 
 
 def _change_row(change: Change, limit: int) -> Answer:

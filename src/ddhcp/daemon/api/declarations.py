@@ -15,7 +15,6 @@ from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MAX_RE
 from ...core.state.lease import LeaseState
 from ...settings import dhcp, labels
 from ...settings.value_types import MAX_TEXT
-from ...swarm import MAX_NAME_BYTES
 from .arguments import MAX_NUMBER, MAX_SEARCH, Arguments, RequestError, bool_argument, int_argument, string_argument
 from .forms.fields import FORMS
 
@@ -168,7 +167,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
         {
             **DEVICE,
             "address": string("IPv4 address, IPv6 address or prefix; the other kinds are unchanged"),
-            "name": string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
+            "name": string("Host name; unchanged if omitted", maxLength=MAX_TEXT),
             "label": string("Free text for people; alone, it creates no reservation", maxLength=labels.MAX_LENGTH),
             "subnet": _SUBNET,
             "boot_file": nullable(string()),

@@ -340,6 +340,12 @@ STATUS_FINDINGS: Final = (
         "A shared reservation conflicts with this server's file or another reservation.",
         "Remove one of the two.",
     ),
+    Finding(
+        "own-reservations-invalid",
+        "Reservation in a server's file not in force",
+        "A reservation in this server's own file is invalid, or its shared subnet or class was removed.",
+        "Restore the subnet or class, or correct the file and reload.",
+    ),
     # --- other services
     Finding(
         "alerts-failing",

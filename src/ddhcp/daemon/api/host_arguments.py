@@ -11,8 +11,7 @@ from ...settings import dhcp
 from ...settings.addresses6 import is_ipv6
 from ...settings.labels import read_label
 from ...settings.options import is_option
-from ...settings.value_types import BadValue, excerpt
-from ...swarm import MAX_NAME_BYTES
+from ...settings.value_types import MAX_TEXT, BadValue, excerpt
 from ..shared_config.edits import HostEdit, Network, Reserved
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, mac_argument, string_argument
 from .rows import ETHERNET_SIZE, HOST_FIELDS
@@ -22,9 +21,7 @@ _EMPTY: Final[tuple[object, ...]] = ("", [], {})
 
 def host_argument(arguments: Arguments) -> HostEdit:
     """Read a device with its address, host name, subnet, boot settings, classes and options."""
-    device, name = device_argument(arguments), string_argument(arguments, "name", MAX_NAME_BYTES)
-    if not name.isascii() or " " in name:
-        raise RequestError(f"{name!r} is not a host name; use a to z, digits and hyphens, or make it the label")
+    device, name = device_argument(arguments), string_argument(arguments, "name", MAX_TEXT)
     address, subnet = reserved_argument(arguments), subnet_argument(arguments)
     is_comparable = address and subnet and address.version == subnet.version and not isinstance(address, IPv6Network)
     if is_comparable and subnet and address not in subnet:

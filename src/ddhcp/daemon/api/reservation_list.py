@@ -10,7 +10,7 @@ from ...console.durations import duration
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, dotted
-from ...core.ipv6.prefix import ANY_LINK, Prefix
+from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
@@ -25,6 +25,7 @@ from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
+from .edit_rules import as_reserved
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 
 if TYPE_CHECKING:
@@ -74,8 +75,7 @@ class ReservationList:
 
     def as_reserved(self, address: IPv6Address) -> IPv6Address:
         """Return an address as a reservation has it: in a followed prefix, which may change, just its suffix."""
-        is_followed = any(int(address) in each for each in self._node.config.policy.followed_prefixes())
-        return IPv6Address(int(address) & ANY_LINK.last) if is_followed else address
+        return as_reserved(address, self._node.config.policy.followed_prefixes())
 
     def is_subnet(self, network: Network) -> bool:
         """Return whether a network is exactly that of a subnet."""

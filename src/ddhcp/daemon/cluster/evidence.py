@@ -45,6 +45,7 @@ TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
 TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
 MAX_PACKED_BYTES: Final = 1 << 19
+_DASHBOARD: Final = re.compile(r"https?://([0-9.]+|\[[0-9a-f:]+\]):[0-9]{1,5}/")
 _IDENTITY: Final = re.compile("[0-9a-f]{32}")
 
 T = TypeVar("T", Report, Trial)
@@ -76,6 +77,7 @@ class Evidence:
         self._node = node
         self._send = send
         self.addresses: Callable[[], list[str]] = list
+        self.dashboard: Callable[[], str] = str  # the URL of this node's, if any
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
         self.reports: dict[NodeIdentity, Dated] = {}
@@ -133,6 +135,12 @@ class Evidence:
             x for peer, each in self.reports.items() if peer != NO_PEER for x in each.report.absentees[:MAX_SERVERS]
         ]
         return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
+
+    def dashboard_of(self, peer: NodeIdentity) -> str:
+        """Return the URL of a peer's dashboard, or "". It becomes a link, so it must be at the peer's own address."""
+        report = self.latest[peer].report if peer in self.latest else None
+        found = _DASHBOARD.fullmatch(report.dashboard) if report else None
+        return found[0] if report and found and found[1].strip("[]") in report.identifiers else ""
 
     def current(self, now: float) -> dict[NodeIdentity, Dated]:
         """Return the reports to judge by."""
@@ -213,7 +221,7 @@ class Evidence:
             for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
             if x.is_partner and x.state != "up" and not x.is_running
         ]
-        return Report([*self.addresses(), *filter(None, [reach.duid()])], subnets, absentees)
+        return Report([*self.addresses(), *filter(None, [reach.duid()])], subnets, absentees, self.dashboard())
 
     def _subnet_report(self, subnet: SubnetReach, since: float, now: float) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]

@@ -1,7 +1,7 @@
 """What servers tell each other about their subnets, and its encoding: compressed JSON, with each record as an array.
 
-A reader ignores further items of a record, so a later version may append fields. Ages are in milliseconds before the
-report was made, because the servers' clocks differ.
+A reader ignores further items of a record, so a later version may append fields that have a default.
+Ages are in milliseconds before the report was made, because the servers' clocks differ.
 """
 
 from __future__ import annotations
@@ -65,6 +65,7 @@ class Report(NamedTuple):
     identifiers: list[str]
     subnets: list[SubnetReport]
     absentees: list[Absentee]
+    dashboard: str = ""  # its URL, if other machines can open it
 
 
 class Offered(NamedTuple):
@@ -149,7 +150,9 @@ def _typed(kind: Any, value: object) -> Any:
         (item,) = get_args(kind)
         return [_typed(item, each) for each in value]
     fields = _fields(kind)
-    return kind(*(_typed(field, each) for field, each in zip(fields, value[: len(fields)], strict=True)))
+    if len(value) < len(fields) - len(kind._field_defaults):
+        raise ValueError("too few fields")
+    return kind(*(_typed(field, each) for field, each in zip(fields, value, strict=False)))
 
 
 @cache

@@ -25,6 +25,7 @@ from .responses import response, response_of, schema_of
 
 _FIELD = record(
     name=string(),
+    title=string("What the form calls it"),
     help=string(),
     accepts=string("The values that are valid"),
     default=string(),
@@ -36,7 +37,7 @@ _FIELD = record(
     network=nullable(string("The only subnet that has this field")),
     families=array(integer(), "The IP versions of the subnets that need it"),
 )
-_OPTIONS = array(record(name=string(), code=unsigned(), accepts=string()))
+_OPTIONS = array(record(name=string(), title=string(), code=unsigned(), accepts=string()))
 _SCHEMA = response(
     forms=record(**dict.fromkeys(FORMS, record(help=string(), fields=array(_FIELD)))),
     options=_OPTIONS,

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from importlib.util import find_spec
+from ipaddress import ip_address
 from typing import Any
 
 from ...console.errors import StartError
 from ...primitives.histogram import Histogram
-from ...settings.listen_address import ListenAddress
+from ...settings.listen_address import LOOPBACK, ListenAddress
 from ...system.gil import shorten_switch_interval
 from ..api.request_queue import RequestQueue
+from ..links.interfaces import get_interface
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import MAX_REPORTED
 from .acceptor import Acceptor
@@ -60,6 +63,19 @@ class HttpServer:
     def address(self) -> tuple[str, int]:
         """The bound TCP address and port."""
         return self._acceptor.address
+
+    def url(self, client_interfaces: Iterable[str]) -> str:
+        """Return the URL at which other machines open the dashboard; "" if they cannot."""
+        listen = self._listen
+        address = ip_address(listen.host or LOOPBACK)
+        if address.is_unspecified:
+            with contextlib.suppress(OSError):  # netlink is unavailable
+                interfaces = map(get_interface, [listen.interface] if listen.interface else client_interfaces)
+                address = next((ip_address(each.ipv4[0]) for each in interfaces if each and each.ipv4), address)
+        if address.is_unspecified or address.is_loopback or address.is_link_local or not listen.port:
+            return ""
+        scheme = "http" if self._access.tls is None else "https"
+        return f"{scheme}://{ListenAddress(str(address), listen.port, None)}/"
 
     def start(self) -> None:
         """Start serving HTTP."""

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from ...core import dotted
 from ...dhcp import DecodeError
 from ...dhcp import constants as c
+from ...settings.config_warnings import is_unreachable
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
 from .interfaces import Interface, get_interface
@@ -198,7 +199,7 @@ def _is_own_mac(mac: bytes) -> bool:
 
 def _ask_resolver(address: str, results: Results, questions: Questions) -> None:
     parsed = ip_address(address)
-    if parsed.is_loopback or parsed.is_unspecified or parsed.is_multicast:
+    if is_unreachable(parsed):
         results.resolvers[address] = "is no address that clients can reach"
         return
     if parsed.is_link_local:  # it means something else on each link

@@ -9,12 +9,11 @@ from ....core import Node
 from ....settings import Settings, dhcp
 from ....settings.addresses import read_ipv4, read_mac
 from ....settings.addresses6 import FOLLOWED
-from ....settings.value_types import MAX_TEXT
+from ....settings.value_types import MAX_TEXT, BadValue
 from ...runtime.deferred import Deferred
 from ...shared_config import document, entries, labels
 from ...shared_config.records import IPV6, Changes, RecordMap, Values
 from ..arguments import MAX_SEARCH, Answer, Arguments, RequestError, bool_argument, int_argument, string_argument
-from ..client_commands import require_reservable
 from ..config_commands import ConfigCommands
 from . import edits
 from .fields import FORMS, GLOBAL
@@ -26,7 +25,8 @@ _NAMING: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.
 def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
     """List the entries of one ``form`` as text.
 
-    ``about`` selects a subnet or class, or the reservations of an address, a name, or a MAC address and a DUID.
+    ``about`` selects a subnet or class, or the reservations of an address, a name, or a device: its MAC address,
+    DUID and leased addresses.
     """
     form, about = _form(arguments), string_argument(arguments, "about", 2 * MAX_SUBJECT)
     current, inactive = config.manager.effective, config.manager.inactive()
@@ -50,7 +50,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
     return config.manager.readers.run(work)
 
 
-def set_entry(node: Node, config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
+def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
     """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
     form, key, texts = _form(arguments), string_argument(arguments, "key", MAX_TEXT), arguments.get("values", {})
     has_position, is_removal = arguments.get("position") is not None, bool_argument(arguments, "remove")
@@ -59,13 +59,13 @@ def set_entry(node: Node, config: ConfigCommands, arguments: Arguments) -> Defer
         raise RequestError('"values" must be an object such as {"lease-time": "12h"}')
     if key and key.partition(" ")[0] != form:
         raise RequestError(f'"key" must begin with "{form}"')
-    if form == dhcp.RESERVATION.name:
-        for address in filter(None, map(read_ipv4, str(texts.get(dhcp.HOST_ADDRESS.name, "")).split(","))):
-            require_reservable(node, address)
+    if form == GLOBAL:
+        try:
+            return config.set_values({**arguments, "values": edits.global_values(texts)})
+        except BadValue as error:
+            raise RequestError(str(error)) from None
 
     def make(shared: RecordMap) -> Changes:
-        if form == GLOBAL:
-            return edits.set_global(texts)
         if is_removal:
             return edits.remove_entry(shared.values, key)
         changes = edits.set_entry(shared.values, form, key, texts, position)
@@ -109,9 +109,12 @@ def _keys(values: Values, form: str, about: str) -> list[str]:
     if form != dhcp.RESERVATION.name:
         return [key for key in entries.keys_of(entries.TABLES[form], values) if about in ("", key.partition(" ")[2])]
     devices = {read_mac(word) or read_duid(word) for word in about.split()} - {None}
+    addresses = {read_ipv4(word) for word in about.split()} - {None}
 
     def is_about(key: str) -> bool:
         fields = entries.try_parse(key, values[key]) or {}
+        if not fields.get(dhcp.HOST_MAC.name) and fields.get(dhcp.HOST_ADDRESS.name) in addresses:
+            return True  # it knows its device by a client identifier, a name or a port
         if devices:
             return not devices.isdisjoint((*fields.get(dhcp.HOST_MAC.name, ()), *fields.get(dhcp.HOST_DUID.name, ())))
         return not about or any(str(fields[each.name]) == about for each in _NAMING if each.name in fields)

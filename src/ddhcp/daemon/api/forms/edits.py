@@ -10,7 +10,7 @@ from ....settings import Entry, Setting, dhcp
 from ....settings.addresses6 import FOLLOWED
 from ....settings.families import read_fields
 from ....settings.value_types import BadValue, ListOf, excerpt
-from ...shared_config import dual_stack, edits
+from ...shared_config import dual_stack
 from ...shared_config.entries import OPTION, OPTION6, SCALARS, TABLES, keys_of, shared_fields, table_key, unused_key
 from ...shared_config.records import IPV6, ORDER, Changes, Values
 from ..arguments import RequestError
@@ -46,13 +46,13 @@ def texts_of(form: str, fields: Mapping[str, Any]) -> Texts:
     return {name: text(name, value) for name, value in fields.items() if name in FORMS[form]}
 
 
-def set_global(texts: Texts) -> Changes:
-    """Change global settings and options."""
+def global_values(texts: Texts) -> dict[str, object]:
+    """Return the global settings and options by name, removals first."""
     values: dict[str, object] = {}
     for name, value in _values(GLOBAL, texts).items():
         is_table = name in OPTION_TABLES
         values |= {f"{name}.{option}": each for option, each in value.items()} if is_table else {name: value}
-    return edits.set_values(dict(sorted(values.items(), key=lambda item: item[1] is not None)))
+    return dict(sorted(values.items(), key=lambda item: item[1] is not None))
 
 
 def set_entry(current: Values, form: str, key: str, texts: Texts, position: int | None) -> Changes:

@@ -15,6 +15,7 @@ from ....settings.value_types import BOOLEAN, Choice
 from ...shared_config.entries import FIELDS, SCALARS, TABLES, shared_fields
 from ..arguments import Answer
 from .text import text_of
+from .titles import title_of
 
 GLOBAL: Final = "global"
 _GLOBAL_OPTIONS: Final = (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6)
@@ -26,14 +27,14 @@ FORMS: Final[Mapping[str, Mapping[str, Setting[object]]]] = {
 # Settings that are tables of options, and the DHCP version of those options.
 OPTION_TABLES: Final = {dhcp.OWN_OPTIONS.name: 4, dhcp.OWN_OPTIONS6.name: 6, dhcp.CLASS_SENDS.name: 4}
 
-# What a form shows at once. Other settings are folded away in groups.
+# What a form shows at once, in this order. Other settings are folded away in groups.
 _FIRST: Final[Mapping[str, tuple[Setting[object], ...]]] = {
-    GLOBAL: (dhcp.GLOBAL_LEASE_TIME, schema.HISTORY, dhcp.GLOBAL_OPTIONS),
+    GLOBAL: (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_LEASE_TIME, schema.HISTORY),
     dhcp.RESERVATION.name: (dhcp.HOST_MAC, dhcp.HOST_ADDRESS, dhcp.HOST_HOSTNAME, dhcp.NAME),
     dhcp.CLASS.name: (dhcp.CLASS_NAME, dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.OWN_OPTIONS),
     dhcp.SUBNET.name: (
-        dhcp.SUBNET_NETWORK, dhcp.NAME, dhcp.SUBNET_RANGES, dhcp.PREFIX_POOLS, dhcp.SUBNET_ROUTERS, dhcp.SUBNET_RELAYS,
-        dhcp.SUBNET_INTERFACE, dhcp.LEASE_TIME, dhcp.OWN_OPTIONS,
+        dhcp.SUBNET_NETWORK, dhcp.NAME, dhcp.SUBNET_RANGES, dhcp.PREFIX_POOLS, dhcp.SUBNET_ROUTERS, dhcp.OWN_OPTIONS,
+        dhcp.LEASE_TIME, dhcp.SUBNET_RELAYS, dhcp.SUBNET_INTERFACE,
     ),
 }  # fmt: skip
 _GROUPS: Final = {
@@ -69,18 +70,27 @@ def describe_forms() -> Answer:
         "forms": {
             form: {
                 "help": TABLES[form].help if form in TABLES else "Settings for all subnets.",
-                "fields": [_field(form, name, setting) for name, setting in fields.items()],
+                "fields": [_field(form, name, setting) for name, setting in _in_order(form, fields)],
             }
             for form, fields in FORMS.items()
         },
         **{
-            key: [{"name": x.name, "code": x.code, "accepts": x.kind.value} for x in found if x.code not in own]
+            key: [
+                {"name": x.name, "title": title_of(GLOBAL, x.name), "code": x.code, "accepts": x.kind.value}
+                for x in found
+                if x.code not in own
+            ]
             for key, found, own in (
                 ("options", OPTIONS.values(), {*OWN_OPTIONS, OPT_SERVER_ID}),
                 ("options6", OPTIONS6.values(), OWN_OPTIONS6),
             )
         },
     }
+
+
+def _in_order(form: str, fields: Mapping[str, Setting[object]]) -> list[tuple[str, Setting[object]]]:
+    ranks = {each.key: rank for rank, each in enumerate(_FIRST[form])}
+    return sorted(fields.items(), key=lambda item: ranks.get(item[1].key, len(ranks)))
 
 
 def _field(form: str, name: str, setting: Setting[object]) -> Answer:
@@ -90,6 +100,7 @@ def _field(form: str, name: str, setting: Setting[object]) -> Answer:
     is_inherited = table is not None and setting in (*table.profile, dhcp.SUBNET_ROUTERS)
     return {
         "name": name,
+        "title": title_of(form, name),
         "help": setting.help,
         "accepts": kind.describe(),
         "default": "inherited" if is_inherited else "none" if setting is dhcp.NAME else default_of(setting).strip('"'),

@@ -1,0 +1,93 @@
+"""What every edit of the shared configuration passes through, whether a command, a form, a file or Kea's API made it.
+
+The rules look only at new values, so whatever is stored can be written back. All functions are safe in a thread.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import IPv4Network, IPv6Address, IPv6Network
+from typing import Any, Final
+
+from ...core import Node
+from ...core.ipv6.prefix import ANY_LINK, Prefix
+from ...primitives.identifiers import Address
+from ...settings import dhcp
+from ...settings.families import is_inside
+from ...settings.value_types import excerpt
+from ...swarm import MAX_NAME_BYTES
+from ..shared_config.entries import RESERVATION, reserved_address, try_parse
+from ..shared_config.records import IPV6, Changes, Values
+from .arguments import RequestError
+
+_SUBNET: Final = f"{dhcp.SUBNET.name} "
+
+
+def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address:
+    """Return an address as a reservation has it: in a followed prefix, which may change, just its suffix."""
+    is_followed = any(int(address) in each for each in followed)
+    return IPv6Address(int(address) & ANY_LINK.last) if is_followed else address
+
+
+def with_suffixes(node: Node, changes: Changes) -> Changes:
+    """Apply :func:`as_reserved` to reservations, except in a prefix that the same edit makes a subnet of its own."""
+    followed = [each for each in node.config.policy.followed_prefixes() if not changes.get(f"{_SUBNET}{each}")]
+    found = dict(changes)
+    for key, value in changes.items() if followed else ():
+        address = reserved_address(key, value)
+        if value and isinstance(address, IPv6Address) and (suffix := as_reserved(address, followed)) != address:
+            found[key] = json.dumps(json.loads(value) | {dhcp.HOST_ADDRESS.name: str(suffix)})
+    return found
+
+
+def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
+    """Give new global ranges to the subnets whose own ranges would otherwise take precedence."""
+    found = dict(changes)
+    keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
+    for key in keys:
+        wanted, old = try_parse(key, changes[key]) or (), set(try_parse(key, current.get(key)) or ())
+        rest = list(wanted)
+        for subnet, network in _subnets_with_ranges(current):
+            inside = [each for each in wanted if is_inside(each, network)]
+            if not old.issuperset(inside):
+                own = {dhcp.SUBNET_RANGES.name: list(map(str, inside))}
+                found[subnet] = json.dumps(json.loads(current[subnet]) | own)
+                rest = [each for each in rest if each not in inside]
+                found[key] = json.dumps(list(map(str, rest))) if rest else None
+    if len(found) > len(changes):  # without their global ranges, other networks would lease all of their addresses
+        return {key: value for key, value in found.items() if key not in keys or value is not None}
+    return found
+
+
+def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | IPv6Network]]:
+    for key, value in current.items():
+        fields = try_parse(key, value) if key.startswith(_SUBNET) else None
+        if fields and fields.get(dhcp.SUBNET_RANGES.name):
+            yield key, fields[dhcp.SUBNET_NETWORK.name]
+
+
+def objections(node: Node, current: Values, changes: Changes) -> Iterator[RequestError]:
+    """Find new reservations that are valid in a file, but of no use to their device."""
+    keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)]
+    stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
+    for key in keys:
+        fields = _fields(key, changes)
+        name, address = fields.get(dhcp.HOST_HOSTNAME.name), fields.get(dhcp.HOST_ADDRESS.name)
+        if name and name not in stored_names and not _is_host_name(name):
+            cure = f"use up to {MAX_NAME_BYTES} of a to z, digits and hyphens, or make it the label"
+            yield RequestError(f"{key}: {excerpt(name)} is not a host name; {cure}")
+        if address and _is_withheld(node, Address(int(address))):
+            yield RequestError(f"{key}: {address} belongs to a server or router, or is held back", "conflict")
+
+
+def _fields(key: str, values: Changes) -> Mapping[str, Any]:
+    return try_parse(key, values.get(key)) or {}
+
+
+def _is_host_name(name: str) -> bool:
+    return name.isascii() and " " not in name and len(name) <= MAX_NAME_BYTES
+
+
+def _is_withheld(node: Node, address: Address) -> bool:
+    return node.inspect.is_reserved(address) and not node.inspect.is_for_a_host(address)

@@ -1,0 +1,39 @@
+"""Compare two versions of a shared entry field by field, in the words of the forms."""
+
+from __future__ import annotations
+
+import json
+
+from ....control_protocol.replies import ChangedField
+from ...shared_config.records import IPV6, ORDER
+from .text import text_of
+from .titles import title_of
+
+
+def changed_fields(key: str, before: str | None, after: str | None) -> list[ChangedField]:
+    """List the fields and options that differ. A global setting is its own only field."""
+    key = key.removeprefix(IPV6)
+    old, new = _texts(key, before), _texts(key, after)
+    return [
+        {"name": name, "title": title_of(key.partition(" ")[0], name), "before": old.get(name), "after": new.get(name)}
+        for name in old | new
+        if old.get(name) != new.get(name)
+    ]
+
+
+def _texts(key: str, value: str | None) -> dict[str, str]:
+    name = key.partition(" ")[0]
+    if value is None:  # without an entry for their order, subnets and classes are sorted
+        return {name: "sorted"} if key.startswith(ORDER) else {}
+    found: dict[str, str] = {}
+    try:
+        parsed = json.loads(value)
+        is_table = " " in key and isinstance(parsed, dict)
+        for field, given in (parsed if is_table else {name: parsed}).items():
+            if isinstance(given, dict) and given:
+                found |= {f"{field}.{option}": text_of(each) for option, each in given.items()}
+            else:
+                found[field] = text_of(given)
+    except (ValueError, TypeError, RecursionError):  # from a peer
+        return {name: value}
+    return found
