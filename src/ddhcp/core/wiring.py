@@ -168,14 +168,14 @@ class Components(State):
         agreement = ExpiryAgreement(self, partners, publisher)
         merger = RecordMerger(self, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
-        ack_gate = self.ack_gate = AckGate(self, publisher)
+        lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
+        ack_gate = self.ack_gate = AckGate(self, lease_times, publisher)
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
-        lease_times = self.lease_times = LeaseTimes(self, partners, claims, announcer)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
         self.ended_reservations = EndedReservations(self, publisher, unclaimed)
         granting = self._granting = Granting(
-            self, partners, authority, lease_times, publisher, ack_gate, selector, termination, self.usage
+            self, partners, authority, lease_times, publisher, ack_gate, selector, termination
         )
         self.restorer = Restorer(self, own_blocks, publisher)
 
@@ -246,6 +246,7 @@ class Components(State):
             authority,
             ownership,
             claimer,
+            lease_times,
             unclaimed,
             eligibility,
             forwarding,

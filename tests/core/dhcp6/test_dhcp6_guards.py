@@ -7,7 +7,7 @@ import pytest
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.bindings.granting import FIRST_LEASE_S
+from ddhcp.core.bindings.lease_time import FIRST_LEASE_S
 from ddhcp.core.clients.admission.rate_limits import INFORM_BURST
 from ddhcp.core.clients.dhcp6 import transactions
 from ddhcp.core.policy import Limits, Policy, PrefixPool, Reservation, Subnet6

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 from ...dhcp import keys
 from ...primitives.identifiers import Address, ScopeNumber
 from ..identity.peer import Peer
+from ..ipv6.binding import Binding6
 from ..policy import Reservation
 from ..state.lease import Lease
 from ..state.relation import Relation, relation
@@ -17,7 +19,7 @@ _MAC_SIZE: Final = 6
 class Applicant:
     """A client that wants an address."""
 
-    __slots__ = ("chaddr", "key", "lease_s", "peer", "reservation", "scope")
+    __slots__ = ("chaddr", "ipv6", "key", "lease_s", "peer", "relay_info", "reservation", "scope")
 
     def __init__(
         self,
@@ -32,8 +34,34 @@ class Applicant:
         self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
         self.scope = scope  # the scope that serves it
         self.reservation = reservation  # the one that it matches
-        self.lease_s = lease_s  # its default lease time
+        self.lease_s = lease_s  # its default lease time, or what a peer asks for (0: this node's default)
         self.peer = peer  # the node that received its message, None for this one
+        self.relay_info = b""  # option 82, if it is trusted
+        self.ipv6: Binding6 | None = None  # an IA's binding
+
+    def name(self) -> bytes:
+        """Return the client's raw host name, b"" if it is unknown."""
+        return b""
+
+    def fqdn_flags(self) -> int:
+        """Return which DNS updates the client wants, as the flags of option 81; -1 if it does not say."""
+        return -1
+
+    def repeats(self, lease: Lease) -> bool:
+        """Return whether a lease is known to hold this client's host name and FQDN flags."""
+        return False
+
+    def lease_time_s(self) -> int:
+        """Return the lease time that the policy gives this client, which may have requested one."""
+        return self.lease_s
+
+    def reserved_address(self) -> Address | None:
+        """Return the address that is reserved for this client where it asks, if this node knows that."""
+        return None
+
+    def prefix_lifetime_s(self, address: Address, now: float) -> float:
+        """Return for how long the followed IPv6 prefix of an address is valid, infinity without one."""
+        return math.inf
 
     def owns(self, lease: Lease | None) -> bool:
         """Return whether ``lease``, in any state, is this client's."""
@@ -69,11 +97,3 @@ class ClientRequest(Applicant):
         is_reserved = self.reservation is not None and self.reservation.address == address
         is_own = is_reserved or address == self.in_use or address == self.requested
         return (is_own and mac == self.repeater) or super().answers_as(mac, address)
-
-    def name(self) -> bytes:
-        """Return the client's raw host name, b"" if it sent none."""
-        raise NotImplementedError
-
-    def fqdn_flags(self) -> int:
-        """Return which DNS updates the client wants, as the flags of option 81; -1 if it does not say."""
-        raise NotImplementedError

@@ -5,39 +5,48 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, NodeIdentity, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.partners import Partners
 from ..compat.capabilities import plan_differs
 from ..effects import ProlongLease
 from ..errors import require
 from ..ipv6.binding import Binding6
-from ..membership.address_usage import AddressUsage
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease
-from ..state.leases import SHORTEST_GRANT_S
-from ..state.relation import has_hardware, key_to_keep, relation
-from .client_request import ClientRequest
+from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease
+from ..state.relation import has_hardware, key_to_keep
+from .client_request import Applicant, ClientRequest
 from .lead_time import AckGate, Reply
-from .lease_time import LeaseTimes
+from .lease_time import FIRST_LEASE_S, REPEATED_S, TO_GRANT, LeaseTimes, Length, begins_binding
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 from .termination import Termination
 
-# Short first leases return addresses taken with forged identities quickly; real clients renew.
-FIRST_LEASE_S: Final = 120
 OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is held; the same as in ddhcpd
-REPEATED_S: Final = 10  # a REQUEST within this time of the first one is a retransmission
+
+
+def _step(holder: Lease | None, key: bytes, chaddr: bytes) -> int:
+    """Return by how much a grant raises the generation of an address's record: 0 for a renewal."""
+    if holder is None or holder.state not in HELD or holder.identity != key:
+        return REASSIGN
+    return 0 if holder.state is LEASED and has_hardware(holder, chaddr) else REAFFIRM
 
 
 class Granting(Component):
     """Binds addresses, and has the bindings stored and replicated."""
 
     def __init__(
-        self, state: State, partners: Partners, authority: Authority, lease_times: LeaseTimes, publisher: Publisher,
-        ack_gate: AckGate, selector: ReplicaSelector, termination: Termination, usage: AddressUsage,
-    ) -> None:  # fmt: skip
+        self,
+        state: State,
+        partners: Partners,
+        authority: Authority,
+        lease_times: LeaseTimes,
+        publisher: Publisher,
+        ack_gate: AckGate,
+        selector: ReplicaSelector,
+        termination: Termination,
+    ) -> None:
         super().__init__(state)
         self._partners = partners
         self._authority = authority
@@ -46,15 +55,14 @@ class Granting(Component):
         self._ack_gate = ack_gate
         self._selector = selector
         self._termination = termination
-        self._usage = usage
 
-    def offer(self, address: Address, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
+    def offer(self, client: Applicant, address: Address, name: bytes, now: float) -> None:
         """Set aside an offered address for a client until its REQUEST, which may not repeat the host ``name``."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED:
-            longest_s = self.longest_s(address, key, chaddr, now)
-            offered = self._leases.offer(address, key, chaddr, now + OFFER_LIFETIME_S, name)
-            offered.granted_s = int(longest_s) if longest_s < math.inf else 0
+            is_on_trial = self._lease_times.is_on_trial(client, address, lease, now)
+            offered = self._leases.offer(address, client.key, client.chaddr, now + OFFER_LIFETIME_S, name)
+            offered.granted_s = FIRST_LEASE_S if is_on_trial else 0
             return
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
@@ -72,89 +80,71 @@ class Granting(Component):
         """Free an offered address."""
         self._leases.withdraw_offer(lease)
 
-    def bind(
-        self, address: Address, key: bytes, chaddr: bytes, term_s: int, now: float,
-        request: ClientRequest | None = None, at: NodeIdentity = SELF, relay_info: bytes = b"",
-        ipv6: Binding6 | None = None,
-    ) -> int:  # fmt: skip
-        """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
+    def bind(self, client: Applicant, address: Address, now: float) -> Length:
+        """Lease an address that is free or the client's own, unless the length that is returned is 0.
 
-        ``request``: the message that describes the client, unless it is known already. ``at``: the node at which the
-        client is. ``relay_info``: option 82, if it is trusted. Before it replies, the caller checks :meth:`must_wait`.
+        Before it replies, the caller checks :meth:`must_wait`.
         """
-        leases, holder = self._leases, self._leases.at(address)
-        is_its_own = holder is not None and holder.state in ASSIGNED and has_hardware(holder, chaddr)
-        details = b"", b""
-        if holder is not None and is_its_own and holder.identity != key:
-            key = key_to_keep(holder, key, chaddr)
-            if key != holder.identity:
-                details = holder.hostname, holder.relay_info  # a renewal does not repeat them
-        is_new = holder is None or holder.state not in HELD or holder.identity != key
-        is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
-        lease_s = term_s = self._lease_times.known_s(address, term_s)
-        if is_new or (holder is not None and holder.granted_s == FIRST_LEASE_S):
-            lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
-        index, other = self._context.pool.index_of(address), leases.other_binding(address, key)
-        self._context.cover_lease(lease_s)
-        granted_s = self._lease_times.cover(address, lease_s, now)
-        if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the block claim is expiring
+        holder, index = self._leases.at(address), self._context.pool.index_of(address)
+        is_first = begins_binding(client, holder)
+        self._lease_times.prolong_claim(client, index, now)
+        if is_first:
+            self._choose_replicas(address, now)
+        length = self._lease_times.length(client, address, TO_GRANT, now)
+        if not length.seconds:  # the link is down and the block claim is expiring
             self._context.count_for(address, "unpromised")
-            return 0
-        if holder is not None and holder.chaddr != chaddr:  # another interface of the same host
-            self._publisher.report_end(holder)
+            return length
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
-        was_unbound = leases.binding(address) is None or (is_new and holder is not None and holder.state is KEPT)
-        # Of several ACKs for one request the client takes the first, although a later one may be shorter.
-        is_repeated = holder is not None and is_renewal and now < holder.granted_at + REPEATED_S
-        promised_until = holder.expires_at if holder is not None and is_repeated else now
-        lease = leases.bind(address, key, chaddr, LEASED, now + granted_s)
-        if was_unbound:
-            self._begin(lease, term_s, now)
-        if lease.is_pending:
-            granted_s = self._limit_to_lead_time(lease, granted_s, now)
-        leases.extend(lease, promised_until)
-        lease.renewed_at = lease.granted_at = now
-        hostname, fqdn_flags = (b"", -1) if request is None else (request.name(), request.fqdn_flags())
-        if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
-            ipv6 = leases.plan.binding6(address, key)
-        lease.describe(hostname or details[0], relay_info or details[1], ipv6, fqdn_flags, term_s)
-        self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
-        if is_renewal and index not in self._table.ours:
+
+        key = client.key if holder is None else key_to_keep(holder, client.key, client.chaddr)
+        step, other = _step(holder, key, client.chaddr), self._leases.other_binding(address, key)
+        lease = self._enter(client, address, key, holder, length, now)
+        if is_first:
+            lease.since, lease.place = now, SELF
+            self._partners.note_bound(now)
+        self._record(lease, length.seconds, step, SELF if client.peer is None else client.peer.address, now)
+        if not step and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
-        # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
-        is_deferred = address >= FIRST_SLOT and (at == SELF or at in self._peers.partners)
-        if other is not None and not (is_deferred and other.state is LEASED):
-            self._leave(other, address, request, now)
-        return granted_s
+        if other is not None:
+            self._leave(other, address, client, now)
+        return length
+
+    def _choose_replicas(self, address: Address, now: float) -> None:
+        """Give a block its replicas before its first lease."""
+        replicas = self._replica_sets.at(address)
+        if not replicas.has_chosen_members and not replicas.peers:
+            retry_at = self._selector.adjust_members(replicas, now)
+            if retry_at < math.inf:
+                self._replica_sets.to_review[replicas.index] = None  # which sets the timer
+
+    def _enter(
+        self, client: Applicant, address: Address, key: bytes, holder: Lease | None, length: Length, now: float
+    ) -> Lease:
+        """Write a grant into the lease table."""
+        expires_at, is_described = now + length.seconds, False
+        if holder is not None and not has_hardware(holder, client.chaddr):
+            self._publisher.report_end(holder)  # hooks know a client by its MAC address
+        elif holder is not None:
+            is_described = client.repeats(holder)
+            # Of several ACKs for one request the client takes the first, although a later one may be shorter.
+            if holder.state is LEASED and now < holder.granted_at + REPEATED_S:
+                expires_at = max(expires_at, holder.expires_at)
+        lease = self._leases.bind(address, key, client.chaddr, LEASED, expires_at)
+        lease.renewed_at = lease.granted_at = now
+        if lease.is_pending != length.is_pending:
+            lease.is_pending, lease.held_until = length.is_pending, 0.0  # or a restart would shorten the lease again
+        ipv6 = client.ipv6
+        if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
+            ipv6 = self._leases.plan.binding6(address, key)
+        hostname, fqdn_flags = (b"", -1) if is_described else (client.name(), client.fqdn_flags())
+        lease.describe(hostname, client.relay_info, ipv6, fqdn_flags, length.term_s)
+        return lease
 
     def leave_former(self, former: Address, chosen: Address, key: bytes, now: float) -> None:
         """End the binding that an IA had when it asked for the slot that its Reply grants."""
         other = self._leases.at(former)
         if other is not None and other.identity == key:
             self._leave(other, chosen, None, now)
-
-    def _begin(self, lease: Lease, term_s: int, now: float) -> None:
-        """Prepare a new binding for replication."""
-        config, replicas = self._context.config, self._replica_sets.at(lease.address)
-        if not replicas.has_chosen_members and not replicas.peers:
-            retry_at = self._selector.adjust_members(replicas, now)
-            if retry_at < math.inf:
-                self._replica_sets.to_review[replicas.index] = None  # which sets the timer
-        lease.since, lease.place = now, SELF
-        self._partners.note_bound(now)
-        is_free_elsewhere = not self._authority.is_reserved_everywhere(lease.address, replicas)
-        lease.is_pending = (is_free_elsewhere and term_s > config.lead_time_s) or config.replicas_before_ack > 0
-
-    def _limit_to_lead_time(self, lease: Lease, granted_s: int, now: float) -> int:
-        """Shorten an unreplicated lease if it has replicas and none of them is going to answer."""
-        lease.is_pending = self._partners.need_lead_time(self._replica_sets.at(lease.address), now)
-        if not lease.is_pending:
-            lease.held_until = 0.0  # store the change, or a restart would shorten the lease again
-        if not lease.is_pending or self._ack_gate.can_wait(lease.address):
-            return granted_s
-        granted_s = min(granted_s, self._context.config.lead_time_s)
-        self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, now + granted_s)
-        return granted_s
 
     def _record(self, lease: Lease, granted_s: int, step: int, at: NodeIdentity, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
@@ -191,43 +181,30 @@ class Granting(Component):
             lease.describe(b"", b"", ipv6, -1, 0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 
-    def must_wait(self, address: Address) -> bool:
+    def must_wait(self, address: Address, length: Length) -> bool:
         """Return whether the reply about a lease just bound must wait for replication (:meth:`wait`)."""
-        lease = self._leases.at(address)
-        return lease is not None and lease.is_pending and self._ack_gate.can_wait(address)
+        return length.is_pending and self._lease_times.can_await_replica(address)
 
-    def wait(self, address: Address, granted_s: int, at: NodeIdentity, reply: Reply, now: float) -> None:
-        """Call ``reply`` with the lease time once a replica has stored the lease, or has failed to."""
-        self._ack_gate.wait(address, granted_s, at, reply, now)
-
-    def longest_s(self, address: Address, key: bytes, chaddr: bytes, now: float) -> float:
-        """Return the limit in seconds on a new client's first lease while few addresses are free, else infinity.
-
-        Hardware addresses are as easy to forge as client identifiers.
-        """
-        lease = self._leases.at(address)
-        if lease is not None and relation(lease, key, chaddr).owns:
-            is_repeated = lease.granted_s == FIRST_LEASE_S and now - (lease.since or -math.inf) < REPEATED_S
-            return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
-        if self._leases.plan.reservation(address) is not None:
-            return math.inf
-        return (
-            FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.scope_at(address) or HOME_SCOPE, now) else math.inf
-        )
+    def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
+        """Call ``reply`` with the length once a replica has stored the lease, or has failed to."""
+        self._ack_gate.wait(address, length, at, reply, now)
 
     def has_max_identities(self, chaddr: bytes, scope: ScopeNumber) -> bool:
         """Return whether this hardware address has reached its limit of client identifiers with an address."""
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
-    def _leave(self, other: Lease, chosen: Address, request: ClientRequest | None, now: float) -> None:
+    def _leave(self, other: Lease, chosen: Address, client: Applicant | None, now: float) -> None:
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
         elif other.state is LEASED:
+            # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
+            if chosen >= FIRST_SLOT and client is not None and (client.peer is None or client.peer.partner_address):
+                return
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
-            is_moved = request is not None and not request.is_discover and self._is_moved(other, chosen)
+            is_moved = isinstance(client, ClientRequest) and not client.is_discover and self._is_moved(other, chosen)
             self._termination.release(other.address, now, is_relayed=may_return and not is_moved)
 
     def _is_moved(self, other: Lease, chosen: Address) -> bool:

@@ -11,22 +11,23 @@ from ...primitives.identifiers import Address, NodeIdentity
 from ..state.component import Component, State
 from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
+from .lease_time import LeaseTimes, Length
 from .record_publisher import REAFFIRM, Publisher
 
 WAIT_S: Final = 0.6  # allows two SYNC retransmissions, and ends well before clients retransmit
 MAX_WAITING: Final = 16384  # further clients get the lead time at once
 
-Reply = Callable[[int, float], None]  # called with the lease time in seconds and the current time
+Reply = Callable[[Length, float], None]  # called with the lease's length and the current time
 
 
 class _Waiting:
     """``replies``: to the latest request through each node. The client may await only one of them."""
 
-    __slots__ = ("generation", "lease_s", "replies", "stored_at", "until")
+    __slots__ = ("generation", "length", "replies", "stored_at", "until")
 
-    def __init__(self, generation: int, until: float) -> None:
+    def __init__(self, generation: int, length: Length, until: float) -> None:
         self.generation = generation
-        self.lease_s = 0
+        self.length = length
         self.replies: dict[NodeIdentity, Reply] = {}
         self.until = until
         self.stored_at: tuple[NodeIdentity, ...] = ()
@@ -35,25 +36,24 @@ class _Waiting:
 class AckGate(Component):
     """Limits a lease to the lead time (MCLT, RFC 8156 4.4) until a replica has stored it."""
 
-    def __init__(self, state: State, publisher: Publisher) -> None:
+    def __init__(self, state: State, lease_times: LeaseTimes, publisher: Publisher) -> None:
         super().__init__(state)
+        self._lease_times = lease_times
         self._publisher = publisher
         self._waiting: OrderedDict[Address, _Waiting] = OrderedDict()
-
-    def can_wait(self, address: Address) -> bool:
-        """Return whether a replica of ``address`` is likely to answer in time."""
-        is_open = len(self._waiting) < MAX_WAITING and not self._context.stopping and self._context.has_carrier
-        return is_open and self._reachable(address) > 0
 
     def _reachable(self, address: Address) -> int:
         return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 
-    def wait(self, address: Address, lease_s: int, at: NodeIdentity, reply: Reply, now: float) -> None:
+    def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
         """Reply to a request through node ``at`` once the pending binding is replicated, or after ``WAIT_S``."""
         generation, waiting = self._leases.generation(address), self._waiting.get(address)
         if waiting is None or waiting.generation != generation:
-            waiting = self._waiting[address] = _Waiting(generation, now + WAIT_S if waiting is None else waiting.until)
-        waiting.lease_s, waiting.replies[at] = lease_s, reply
+            until = now + WAIT_S if waiting is None else waiting.until
+            waiting = self._waiting[address] = _Waiting(generation, length, until)
+        waiting.length, waiting.replies[at] = length, reply
+        if len(self._waiting) > MAX_WAITING:
+            self._reply(address, now)
 
     def on_stored(self, event: RecordsStored, now: float) -> None:
         """Handle a replica set member's acknowledgement of lease records."""
@@ -85,18 +85,19 @@ class AckGate(Component):
         waiting, lease = self._waiting.pop(address), self._leases.binding(address)
         if lease is None or lease.state is not LEASED or self._leases.generation(address) != waiting.generation:
             return
-        lease_s = waiting.lease_s
+        length, bound_s = waiting.length, waiting.length.seconds
         if lease.is_pending:
             self._context.count("swarm.acks_unreplicated")
             lease.is_pending = not waiting.stored_at
-            lease_s = min(lease_s, self._context.config.lead_time_s) if lease.is_pending else lease_s
+        if lease.is_pending:
+            self._lease_times.limit_to_lead_time(length)
         if now <= waiting.until + WAIT_S:  # after a later ACK, the lease would outlast its record
             for reply in waiting.replies.values():
-                reply(lease_s, now)
-        if lease_s < waiting.lease_s:
+                reply(length, now)
+        if length.seconds < bound_s:
             # A replica may have the record. After a crash, it would assume that it had renewed the full lease.
-            self._leases.bind(address, lease.identity, lease.chaddr, LEASED, now + lease_s)
-            lease.cover(lease_s, self._context.config.renewal_slack_s)
+            self._leases.bind(address, lease.identity, lease.chaddr, LEASED, now + length.seconds)
+            lease.cover(length.seconds, self._context.config.renewal_slack_s)
             self._publisher.publish(address, REAFFIRM, now)
 
     def deadline(self) -> float:

@@ -1,32 +1,188 @@
-"""Fit a lease into its block's claim, and into what missing partners, classic and older nodes allow."""
+"""Decide how long a lease is, and say why. Offers, ACKs and forwarded requests all ask :meth:`LeaseTimes.length`."""
 
 from __future__ import annotations
 
+import enum
 import logging
+import math
 from typing import Final
 
-from ...primitives.identifiers import Address, BlockIndex
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex
+from ..authority.authority import Authority
 from ..authority.partners import Partners
+from ..compat.capabilities import applies_policy
+from ..membership.address_usage import AddressUsage
 from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
 from ..policy import LONGEST_GRANT_S
 from ..state.blocks import BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
+from ..state.lease import KEPT, OFFERED, Lease, is_taken
+from ..state.leases import SHORTEST_GRANT_S
+from .client_request import Applicant
 
 # A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
 COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
+# Short first leases return addresses taken with forged identities quickly; real clients renew.
+FIRST_LEASE_S: Final = 120
+INTERIM_LEASE_S: Final = 120  # while the block of the client's reserved address is being claimed
+REPEATED_S: Final = 10  # a REQUEST within this time of the first one is a retransmission
+
+# Why a lease has its length. ``explain`` has a sentence for each.
+CONFIGURED: Final = "configured"
+REQUESTED: Final = "requested"
+RESERVATION_PENDING: Final = "reservation-pending"
+PARTNER_LEASE_TIME: Final = "partner-lease-time"
+PREFIX_LIFETIME: Final = "prefix-lifetime"
+FEW_ADDRESSES: Final = "few-addresses"
+OLDER_NODES: Final = "older-nodes"
+CLAIM_ENDS: Final = "claim-ends"
+LEAD_TIME: Final = "lead-time"
+OTHER_SERVER: Final = "other-server"
+
+
+class Purpose(enum.Enum):
+    """What a length is wanted for."""
+
+    FORWARD = "another node decides about the address"
+    OFFER = "the claim will be prolonged before the ACK"
+    GRANT = "the claim has been prolonged"
+
+
+# Aliases for the packet path: enum attribute access is slow in Python 3.11.
+TO_FORWARD: Final = Purpose.FORWARD
+TO_OFFER: Final = Purpose.OFFER
+TO_GRANT: Final = Purpose.GRANT
+
+
+class Length:
+    """A lease's length, and the limit that has decided it."""
+
+    __slots__ = ("is_pending", "reason", "seconds", "term_s")
+
+    def __init__(self, seconds: int, reason: str) -> None:
+        self.seconds = seconds  # 0 if no lease can be granted
+        self.reason = reason
+        self.term_s = seconds  # the full lease time, which replicas may grant and takeovers wait for
+        self.is_pending = False  # more than the lead time may be granted only once a replica has stored the lease
+
+    def limit(self, seconds: float, reason: str) -> None:
+        """Shorten the lease to ``seconds`` if it is longer."""
+        if seconds < self.seconds:
+            self.seconds, self.reason = int(seconds), reason
+
+
+def begins_binding(client: Applicant, holder: Lease | None) -> bool:
+    """Return whether a grant would bind an address that the replicas may know as free, or as another client's."""
+    if holder is None or holder.state is OFFERED or not is_taken(holder.state):
+        return True
+    return holder.state is KEPT and not client.owns(holder)
 
 
 class LeaseTimes(Component):
-    """Decides for how long this node may grant an address that it serves."""
+    """The one rule for a lease's length."""
 
-    def __init__(self, state: State, partners: Partners, claims: Claims, announcer: Announcer) -> None:
+    def __init__(
+        self,
+        state: State,
+        partners: Partners,
+        authority: Authority,
+        usage: AddressUsage,
+        claims: Claims,
+        announcer: Announcer,
+    ) -> None:
         super().__init__(state)
         self._partners = partners
+        self._authority = authority
+        self._usage = usage
         self._claims = claims
         self._announcer = announcer
         self._logged_limit_s = LONGEST_GRANT_S
+
+    def length(self, client: Applicant, address: Address, purpose: Purpose, now: float) -> Length:
+        """Return for how long a client gets an address now. Changes nothing."""
+        length = self._wanted(client)
+        if self._awaits_reservation(client, address):
+            length.limit(INTERIM_LEASE_S, RESERVATION_PENDING)
+        # A partner that takes over waits no longer than the lease time that it knows.
+        if purpose is not TO_FORWARD and self._peers.partners and self._leases.plan.is_in_ranges(address):
+            length.limit(self._partners.known_term_s(address), PARTNER_LEASE_TIME)
+        length.term_s = length.seconds
+        length.limit(client.prefix_lifetime_s(address, now), PREFIX_LIFETIME)
+        if purpose is TO_FORWARD:
+            return length
+
+        holder, index = self._leases.at(address), self._context.pool.index_of(address)
+        if self.is_on_trial(client, address, holder, now):
+            length.limit(FIRST_LEASE_S, FEW_ADDRESSES)
+        if length.seconds > LONGEST_GRANT_S and self._is_beside_older_nodes(index, now):
+            length.limit(LONGEST_GRANT_S, OLDER_NODES)
+        if purpose is TO_GRANT or not self._context.link_up or index not in self._table.ours:
+            covered_s = self._covered_s(index, length.seconds, now)
+            length.limit(covered_s if covered_s >= min(length.seconds, SHORTEST_GRANT_S) else 0, CLAIM_ENDS)
+        length.is_pending = self._is_pending(client, address, holder, length.term_s, now)
+        if length.is_pending and not self.can_await_replica(address):
+            self.limit_to_lead_time(length)
+        return length
+
+    def limit_to_lead_time(self, length: Length) -> None:
+        """Shorten a lease that no replica has stored (MCLT, RFC 8156 4.4)."""
+        length.limit(self._context.config.lead_time_s, LEAD_TIME)
+
+    def granted_elsewhere(self, client: Applicant, address: Address, granted_s: int, now: float) -> Length:
+        """Return the length of a lease that another node has granted for ``granted_s`` seconds."""
+        length = self.length(client, address, TO_FORWARD, now)
+        length.limit(granted_s, OTHER_SERVER)
+        return length
+
+    # --- the limits -------------------------------------------------------------------------------
+
+    def _wanted(self, client: Applicant) -> Length:
+        wanted_s, context = client.lease_time_s(), self._context
+        if client.peer is None:
+            return Length(wanted_s, CONFIGURED if wanted_s == client.lease_s else REQUESTED)
+        # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
+        is_applied = wanted_s > 0 and applies_policy(client.peer)
+        length = Length(max(context.lease_time_s, context.longest_term_s if is_applied else 0), CONFIGURED)
+        length.limit(wanted_s or math.inf, OTHER_SERVER)
+        return length
+
+    def _awaits_reservation(self, client: Applicant, address: Address) -> bool:
+        reserved = client.reserved_address()
+        if reserved is None or reserved == address:
+            return False
+        return self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
+
+    def is_on_trial(self, client: Applicant, address: Address, holder: Lease | None, now: float) -> bool:
+        """Return whether this is a new client's first lease while few addresses are free. Its offer decides that."""
+        if holder is not None and client.owns(holder):
+            if holder.granted_s != FIRST_LEASE_S:
+                return False
+            return holder.state is OFFERED or (holder.since is not None and now < holder.since + REPEATED_S)
+        plan = self._leases.plan
+        return plan.reservation(address) is None and self._usage.is_scarce(plan.scope_at(address) or HOME_SCOPE, now)
+
+    def _is_pending(self, client: Applicant, address: Address, holder: Lease | None, term_s: int, now: float) -> bool:
+        config = self._context.config
+        if holder is not None and not begins_binding(client, holder):
+            needs_replica = holder.is_pending
+        elif config.replicas_before_ack > 0:
+            needs_replica = True
+        else:
+            replicas = self._replica_sets.at(address)
+            needs_replica = term_s > config.lead_time_s and not self._authority.is_reserved_everywhere(
+                address, replicas
+            )
+        return needs_replica and self._partners.need_lead_time(self._replica_sets.at(address), now)
+
+    def can_await_replica(self, address: Address) -> bool:
+        """Return whether a replica of ``address`` is likely to store a lease before its client retransmits."""
+        if self._context.stopping or not self._context.has_carrier:
+            return False
+        return not all(peer.is_unreachable for peer in self._replica_sets.at(address).peers)
+
+    # --- the block's claim ------------------------------------------------------------------------
 
     def has_older_nodes(self, now: float) -> bool:
         """Return whether classic (ddhcpd) or older nodes share the home prefix (``-N``).
@@ -35,29 +191,13 @@ class LeaseTimes(Component):
         """
         return self._peers.has_classic(now) or self._peers.older.are_present(now)
 
+    def _is_beside_older_nodes(self, index: BlockIndex, now: float) -> bool:
+        return self._context.pool.is_home(index) and self.has_older_nodes(now)
+
     def is_capped(self, index: BlockIndex, now: float) -> bool:
         """Return whether leases in an address block must end before its claim does."""
-        context = self._context
-        return (
-            not context.link_up
-            or not self._claims.is_defended_by_peers
-            or (context.pool.is_home(index) and self.has_older_nodes(now))
-        )
-
-    def known_s(self, address: Address, lease_s: int) -> int:
-        """Shorten a lease time to what missing partners know of. One that takes over waits no longer."""
-        known_s = self._partners.known_term_s(address)
-        return known_s if known_s < lease_s and self._leases.plan.is_in_ranges(address) else lease_s
-
-    def limit_s(self, address: Address, lease_s: int, now: float) -> int:
-        """Shorten an offered lease time to what other nodes allow. Logs once if those are classic or older ones."""
-        pool, lease_s = self._context.pool, self.known_s(address, lease_s)
-        if lease_s <= LONGEST_GRANT_S or not pool.is_home(pool.index_of(address)) or not self.has_older_nodes(now):
-            return lease_s
-        if lease_s > self._logged_limit_s:
-            self._logged_limit_s = lease_s
-            self._context.log(logging.WARNING, "lease-time-limited", configured=lease_s, seconds=LONGEST_GRANT_S)
-        return LONGEST_GRANT_S
+        is_defended = self._context.link_up and self._claims.is_defended_by_peers
+        return not is_defended or self._is_beside_older_nodes(index, now)
 
     def can_cover(self, address: Address, lease_s: int, now: float) -> bool:
         """Return whether the claim of a served block allows a lease of ``lease_s`` seconds."""
@@ -67,16 +207,18 @@ class LeaseTimes(Component):
             return self._replica_limit_s(index, lease_s, now) >= lease_s
         return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
-    def cover(self, address: Address, lease_s: int, now: float) -> int:
-        """Return for how long a lease of an address in a served block may run, renewing the claim if necessary."""
-        index = self._context.pool.index_of(address)
+    def _claim_needed_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+        if lease_s <= COVERS_ANY_LEASE_S or self._is_beside_older_nodes(index, now):
+            return min(lease_s, LONGEST_GRANT_S)
+        return COVERS_ANY_LEASE_S
+
+    def _covered_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
         block = self._table.ours.get(index)
         if block is None:
             return self._replica_limit_s(index, lease_s, now)
-        if lease_s <= COVERS_ANY_LEASE_S or (self._context.pool.is_home(index) and self.has_older_nodes(now)):
-            return self._announcer.cover_lease(block, min(lease_s, LONGEST_GRANT_S), now)
-        covered_s = self._announcer.cover_lease(block, COVERS_ANY_LEASE_S, now)
-        if covered_s < COVERS_ANY_LEASE_S:
+        needed_s = self._claim_needed_s(index, lease_s, now)
+        covered_s = self._announcer.covered_s(block, needed_s, now)
+        if covered_s < needed_s or needed_s == lease_s:
             return covered_s
         return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
 
@@ -95,3 +237,18 @@ class LeaseTimes(Component):
     def required_announcement(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""
         return self._announcer.required_announcement(index, min(lease_s, LONGEST_GRANT_S), now)
+
+    # --- steps with effects, which the callers take before and after they ask -----------------------
+
+    def prolong_claim(self, client: Applicant, index: BlockIndex, now: float) -> None:
+        """Announce a block of this node anew if its claim does not cover the lease that a client wants."""
+        lease_s, block = self._wanted(client).seconds, self._table.ours.get(index)
+        self._context.cover_lease(lease_s)
+        if block is not None:
+            self._announcer.prolong(block, self._claim_needed_s(index, lease_s, now), now)
+
+    def report(self, length: Length) -> None:
+        """Log once that classic or older nodes shorten the configured lease time."""
+        if length.reason == OLDER_NODES and length.term_s > self._logged_limit_s:
+            self._logged_limit_s = length.term_s
+            self._context.log(logging.WARNING, "lease-time-limited", configured=length.term_s, seconds=LONGEST_GRANT_S)

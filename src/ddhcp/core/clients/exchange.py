@@ -9,10 +9,8 @@ from typing import Final
 from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..bindings.client_request import ClientRequest
-from ..ipv6.binding import Binding6
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
-from ..state.lease import Lease
 from .subnets.client_policy import ClientPolicy
 
 _MAC_SIZE: Final = 6
@@ -23,11 +21,11 @@ class Exchange(ClientRequest):
     """An admitted request with its resolved policy. Its family's subclass turns the pipeline's answers into replies.
 
     ``link``: the name of the receiving interface. ``relay``: the DHCPv4 relay agent, or 0.
-    ``is_unicast``: it is addressed to this server alone. ``relay_info``: trusted option 82. ``ipv6``: an IA's binding.
+    ``is_unicast``: it is addressed to this server alone.
     ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
-    __slots__ = ("ipv6", "is_unicast", "link", "live_leases_seen", "policy", "relay", "relay_info")
+    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay")
 
     def __init__(self, key: bytes, chaddr: bytes, xid: int, policy: ClientPolicy) -> None:
         super().__init__(key, chaddr, policy.scope, policy.reservation, policy.lease_s, None)
@@ -37,8 +35,7 @@ class Exchange(ClientRequest):
         self.in_use = self.relay = NO_ADDRESS
         self.requested = None
         self.is_discover = self.is_selecting = self.is_unicast = False
-        self.relay_info = self.repeater = b""
-        self.ipv6: Binding6 | None = None
+        self.repeater = b""
         self.live_leases_seen = 0
 
     @property
@@ -51,11 +48,10 @@ class Exchange(ClientRequest):
         """What tells the client's machine from others: its hardware address, or without one its identity."""
         return self.key if self.chaddr == keys.NO_CHADDR else self.chaddr
 
-    # --- what only some requests say ----------------------------------------------------------------
+    def reserved_address(self) -> Address | None:
+        return self.policy.reserved
 
-    def lease_time_s(self) -> int:
-        """Return the lease time that the policy gives this request."""
-        return self.policy.lease_s
+    # --- what only some requests say ----------------------------------------------------------------
 
     def allows_rapid_commit(self) -> bool:
         """Return whether the client takes an acknowledgement in place of an offer."""
@@ -63,10 +59,6 @@ class Exchange(ClientRequest):
 
     def prefers_ipv6_only(self) -> bool:
         """Return whether the client can do without an IPv4 address (RFC 8925)."""
-        return False
-
-    def repeats(self, lease: Lease) -> bool:
-        """Return whether a lease is known to hold this request's host name and relay information."""
         return False
 
     def finds_reservation(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 
 from ...primitives.identifiers import Address
+from ..bindings.lease_time import Length
 from ..roaming.request_forwarding import Forwarding
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
@@ -24,15 +25,16 @@ class ReplySender(Component):
         limits = self._context.config.policy.limits
         self._nak_rate = RateLimiter(limits.nak_per_s, limits.nak_burst, limits.total_nak_per_s, limits.total_nak_burst)
 
-    def offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
+    def offer(self, exchange: Exchange, address: Address, length: Length, now: float) -> None:
         """Offer an address. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
-        self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
-        exchange.on_offer(address, lease_s, now)
+        self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address, length.seconds, length.reason)
+        exchange.on_offer(address, length.seconds, now)
 
-    def ack(self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+    def ack(self, exchange: Exchange, address: Address, length: Length, now: float, *, is_rapid: bool = False) -> None:
         """Acknowledge a lease."""
-        self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
-        exchange.on_ack(address, lease_s, is_rapid, now)
+        message = "DISCOVER" if is_rapid else "REQUEST"
+        self._decisions.note(exchange.chaddr, now, message, "granted", "", address, length.seconds, length.reason)
+        exchange.on_ack(address, length.seconds, is_rapid, now)
 
     def nak(self, exchange: Exchange, reason: str, address: Address, now: float, text: bytes = b"") -> None:
         """Refuse an address, within a rate limit. ``reason`` is logged. ``text``: a message for the client."""

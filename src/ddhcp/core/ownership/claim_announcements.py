@@ -109,10 +109,10 @@ class Announcer(Component):
             and not self._replica_sets.is_shared(block.index)
         )
 
-    def cover_lease(self, block: Block, lease_s: int, now: float) -> int:
-        """Return how many of ``lease_s`` seconds the claim on a block covers, extending the claim first if needed."""
+    def prolong(self, block: Block, lease_s: int, now: float) -> None:
+        """Extend the claim on a block if it does not cover a lease of ``lease_s`` seconds."""
         if not self._context.has(PROMISE):
-            return lease_s
+            return
         # A claim cannot outlast its registry entry.
         last_at = now + min(lease_s + CLAIM_MARGIN_S, self._claims.left_s(block.index, now) - 1)
         if block.expires_at < last_at and self._can_send(now):
@@ -121,6 +121,11 @@ class Announcer(Component):
             self._leasing = None
         elif not signals_leases(block.timeout_s, self._context.config.block_timeout_s):
             self.refresh_at = min(self.refresh_at, now + SOON_S)
+
+    def covered_s(self, block: Block, lease_s: int, now: float) -> int:
+        """Return how many of ``lease_s`` seconds the claim on a block covers."""
+        if not self._context.has(PROMISE):
+            return lease_s
         return max(0, min(lease_s, int(block.expires_at - self.margin_s(block, now) - now)))
 
     def _can_send(self, now: float) -> bool:

@@ -14,10 +14,12 @@ from ...swarm import (
     Redirect,
 )
 from ..authority.authority import Authority
+from ..bindings.client_request import Applicant
 from ..bindings.eligibility import FORWARDED, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
+from ..bindings.lease_time import Length
 from ..bindings.termination import Termination
-from ..compat.capabilities import applies_policy, follows_redirects, has_narrow_slots, retries_elsewhere
+from ..compat.capabilities import follows_redirects, has_narrow_slots, retries_elsewhere
 from ..compat.classic import decode_address
 from ..identity.peer import Peer
 from ..ownership.ownership import Ownership
@@ -77,7 +79,7 @@ class RemoteRenewals(Component):
         client = self._eligibility.at_peer(peer, key, message.chaddr, address)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
         if refusal is None:
-            self._renew(message, address, key, peer, now)
+            self._renew(message, address, client, peer, now)
         elif refusal is Refusal.UNPROBED:
             retry = partial(self._on_renew, message, address, peer)
             self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
@@ -108,24 +110,19 @@ class RemoteRenewals(Component):
         self._context.count("swarm.drop.not-owner")
         self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
 
-    def _renew(self, message: LeaseMessage, address: Address, key: bytes, peer: Peer, now: float) -> None:
-        default_s = self._context.lease_time_s
-        # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
-        limit_s = max(default_s, self._context.longest_term_s) if applies_policy(peer) else default_s
-        wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
-        granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
-        if granted_s > 0:
-            self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address)
-            if self._granting.must_wait(address):
-                reply = partial(self._acknowledge, message, address, peer)
-                self._granting.wait(address, granted_s, peer.address, reply, now)
-            else:
-                self._acknowledge(message, address, peer, granted_s, now)
-        else:
+    def _renew(self, message: LeaseMessage, address: Address, client: Applicant, peer: Peer, now: float) -> None:
+        client.lease_s = message.lease_time_s
+        length = self._granting.bind(client, address, now)
+        if not length.seconds:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", "not-promised", address)
+        elif self._granting.must_wait(address, length):
+            self._granting.wait(address, length, peer.address, partial(self._acknowledge, message, address, peer), now)
+        else:
+            self._acknowledge(message, address, peer, length, now)
 
-    def _acknowledge(self, message: LeaseMessage, address: Address, peer: Peer, lease_s: int, now: float) -> None:
-        self._answer(LEASEACK, message, lease_s if message.lease_time_s else 0, peer, binding=address)
+    def _acknowledge(self, message: LeaseMessage, address: Address, peer: Peer, length: Length, now: float) -> None:
+        self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address, length.seconds, length.reason)
+        self._answer(LEASEACK, message, length.seconds if message.lease_time_s else 0, peer, binding=address)
 
     def _on_release(self, message: LeaseMessage, address: Address, now: float) -> None:
         """End a lease whose RELEASE a classic (ddhcpd) node has forwarded."""

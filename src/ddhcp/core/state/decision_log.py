@@ -25,6 +25,7 @@ class Decision:
     ``reason``: a stable name, or "". ``address``: the address concerned, or 0.
     ``times``: the number of consecutive occurrences, the last of them at ``at``.
     ``wanted_in``: for a client that found no free address, an address that identifies its scope; else 0.
+    ``lease_s``, ``length_reason``: the length of an offered or granted lease, and the limit that decided it.
     """
 
     at: float
@@ -34,6 +35,8 @@ class Decision:
     address: Address
     times: int = 1
     wanted_in: Address = NO_ADDRESS
+    lease_s: int = 0
+    length_reason: str = ""
 
     def __init__(self, at: float, message: str, outcome: str, reason: str, address: Address, times: int = 1) -> None:
         self.at = at
@@ -43,6 +46,8 @@ class Decision:
         self.address = address
         self.times = times
         self.wanted_in = NO_ADDRESS
+        self.lease_s = 0
+        self.length_reason = ""
 
 
 class Decisions:
@@ -62,7 +67,15 @@ class Decisions:
         return len(self._latest)
 
     def note(
-        self, chaddr: bytes, at: float, message: str, outcome: str, reason: str = "", address: Address = NO_ADDRESS
+        self,
+        chaddr: bytes,
+        at: float,
+        message: str,
+        outcome: str,
+        reason: str = "",
+        address: Address = NO_ADDRESS,
+        lease_s: int = 0,
+        length_reason: str = "",
     ) -> None:
         """Record the outcome of a client's request.
 
@@ -70,6 +83,7 @@ class Decisions:
         """
         self.outcomes.note(chaddr, at, message, outcome, reason, address)
         latest, decision = self._latest, Decision(at, message, outcome, reason, address)
+        decision.lease_s, decision.length_reason = lease_s, length_reason
         kept = latest.get(chaddr)
         if kept is None:
             latest[chaddr] = [decision]

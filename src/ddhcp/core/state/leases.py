@@ -353,11 +353,11 @@ class LeaseTable(FreeAddresses):
                 clients.forget(lease)
                 if lease.was_renewed():
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
-                if lease.state not in HELD or not relation(lease, identity, chaddr).owns:
-                    lease.hostname = b""  # the same client does not repeat its name in a renewal
+                if lease.state not in ASSIGNED or not relation(lease, identity, chaddr).is_same_host:
+                    lease.hostname = lease.relay_info = b""  # the same host does not repeat them in a renewal
                 lease.identity, lease.chaddr = identity, chaddr
                 lease.granted_s, lease.held_until = 0, 0.0
-                lease.relay_info, lease.ipv6, lease.fqdn_flags = b"", None, -1
+                lease.ipv6, lease.fqdn_flags = None, -1
                 lease.renewed_at = -math.inf
             if not is_taken(lease.state):
                 lease.granted_at, lease.term_s = -math.inf, 0

@@ -7,7 +7,7 @@ from typing import Final
 from ...dhcp import keys
 from ..policy import Reservation
 from ..pool import FIRST_SLOT
-from .lease import Lease
+from .lease import ASSIGNED, Lease
 
 
 class Relation:
@@ -83,6 +83,8 @@ def may_end(lease: Lease, key: bytes, chaddr: bytes) -> bool:
 
 def key_to_keep(lease: Lease, key: bytes, chaddr: bytes) -> bytes:
     """Return the key under which a client continues a lease: the lease's own, unless the client's says more."""
+    if lease.identity == key or lease.state not in ASSIGNED:
+        return key
     found = relation(lease, key, chaddr)
     is_poorer = keys.is_clone(lease.identity) or (keys.has_identifier(lease.identity) and not keys.has_identifier(key))
     return lease.identity if found.owns and found.has_same_hardware and is_poorer else key

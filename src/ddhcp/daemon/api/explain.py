@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from ...console.durations import duration
+from ...console.durations import duration, is_endless
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
+from ...core.bindings import lease_time
 from ...core.inspection.tables import Inspection
 from ...core.policy import Network
 from ...core.pool import FIRST_SLOT
@@ -72,6 +73,18 @@ _REASONS = {
     "release-of-no-lease": "the client does not hold that address here",
     "stale": "the server was too busy to handle the message in time; the client may have renewed elsewhere since",
     "decline-of-no-lease": "the client does not hold that address here",
+}
+_LENGTH_REASONS = {
+    lease_time.CONFIGURED: "the configured lease time",
+    lease_time.REQUESTED: "as the client requested, within the configured bounds",
+    lease_time.RESERVATION_PENDING: "until the client's reserved address is available",
+    lease_time.PARTNER_LEASE_TIME: "since a partner does not have the longer lease time yet",
+    lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
+    lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",
+    lease_time.OLDER_NODES: "the most that is safe beside ddhcpd or a ddhcp before version 0.3",
+    lease_time.CLAIM_ENDS: "until the claim on the address's block ends",
+    lease_time.LEAD_TIME: "the lead time (failover.lead-time), since no partner has stored the lease",
+    lease_time.OTHER_SERVER: "as another server has decided",
 }
 # Reasons that apply regardless of how many addresses are free.
 _DENIALS = frozenset({"denied", "denied-host", "denied-class", "no-subnet", "own-giaddr", "relay-not-allowed"})
@@ -179,6 +192,9 @@ def decision_fields(decision: Decision, now: float) -> dict[str, object]:
 
 
 def _reason_text(decision: Decision) -> str:
+    if decision.length_reason and decision.address:
+        length = "without an end" if is_endless(decision.lease_s) else f"for {duration(decision.lease_s)}"
+        return f"{length}, {_LENGTH_REASONS[decision.length_reason]}"
     if decision.outcome == "asking" and not decision.address:
         return "this node is looking the client up on its peers"
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))

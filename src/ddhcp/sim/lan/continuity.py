@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from ...core.clients.allocation.commit import INTERIM_LEASE_S
+from ...core.bindings.lease_time import INTERIM_LEASE_S
 from ...dhcp import Message
 from ...dhcp_client import ClientState
 from ..addresses import as_text

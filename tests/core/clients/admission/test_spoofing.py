@@ -5,7 +5,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.bindings.granting import FIRST_LEASE_S
+from ddhcp.core.bindings.lease_time import FIRST_LEASE_S
 from ddhcp.core.bindings.termination import DECLINED_WITHIN_S
 from ddhcp.core.clients.admission.rate_limits import INFORM_BURST, INFORMS_PER_S
 from ddhcp.core.policy import Limits, Network, Policy

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
 
 from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
-from ...bindings.lease_time import LeaseTimes
-from ...state.blocks import BlockState
+from ...bindings.lease_time import TO_FORWARD, TO_OFFER, LeaseTimes, Length
 from ...state.component import Component, State
 from ...state.lease import OFFERED, SELF, Lease
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
 from .allocator import Allocator
-
-INTERIM_LEASE_S: Final = 120  # lease time while the block of the client's reserved address is being claimed
 
 
 class LeaseCommitter(Component):
@@ -40,7 +36,7 @@ class LeaseCommitter(Component):
 
     def hold(self, exchange: Exchange, address: Address, now: float) -> None:
         """Set aside an address that is about to be offered to a client."""
-        self._granting.offer(address, exchange.key, exchange.chaddr, exchange.name(), now)
+        self._granting.offer(exchange, address, exchange.name(), now)
 
     def withdraw_offer(self, exchange: Exchange) -> None:
         """Free the address offered to a client that has chosen another server."""
@@ -55,61 +51,37 @@ class LeaseCommitter(Component):
 
     def send_offer(self, exchange: Exchange, address: Address, now: float) -> None:
         """Send the OFFER for an address set aside, or lease it at once with Rapid Commit (RFC 4039)."""
-        lease_s = exchange.lease_time_s()
         is_rapid = self._context.config.policy.rapid_commit and exchange.allows_rapid_commit()
-        if is_rapid and self.commit(exchange, address, lease_s, now, is_rapid=True):
+        if is_rapid and self.commit(exchange, address, now, is_rapid=True):
             return
-        longest_s = self._granting.longest_s(address, exchange.key, exchange.chaddr, now)
-        lease_s = self._lease_times.limit_s(address, lease_s, now)
-        self._replies.offer(exchange, address, int(min(lease_s, longest_s)), now)
+        length = self._lease_times.length(exchange, address, TO_OFFER, now)
+        self._lease_times.report(length)
+        self._replies.offer(exchange, address, length, now)
 
-    def send_unheld_offer(self, exchange: Exchange, address: Address, lease_s: int, now: float) -> None:
+    def send_unheld_offer(self, exchange: Exchange, address: Address, now: float) -> None:
         """Send an OFFER that binds nothing here: another node leases the address, or it is 0.0.0.0 (RFC 8925)."""
-        self._replies.offer(exchange, address, lease_s, now)
+        self._replies.offer(exchange, address, self._lease_times.length(exchange, address, TO_FORWARD, now), now)
 
-    def commit(
-        self,
-        exchange: Exchange,
-        address: Address,
-        lease_s: int,
-        now: float,
-        *,
-        is_rapid: bool = False,
-        is_repeat: bool = False,
-    ) -> bool:
-        """Lease an address and acknowledge it. Returns False if the block's claim cannot cover the lease.
-
-        ``is_repeat``: the lease already holds the host name and relay information of this message.
-        """
-        request = None if is_repeat else exchange
-        granted_s = self._granting.bind(
-            address, exchange.key, exchange.chaddr, lease_s, now, request, SELF, exchange.relay_info, exchange.ipv6
-        )
-        if granted_s <= 0:
+    def commit(self, exchange: Exchange, address: Address, now: float, *, is_rapid: bool = False) -> bool:
+        """Lease an address and acknowledge it. Returns False if the block's claim cannot cover the lease."""
+        length = self._granting.bind(exchange, address, now)
+        if not length.seconds:
             return False
         self._conflicts.forget(address)
-        if self._granting.must_wait(address):
-            self._granting.wait(address, granted_s, SELF, partial(self._ack_later, exchange, address, is_rapid), now)
+        if self._granting.must_wait(address, length):
+            self._granting.wait(address, length, SELF, partial(self._ack_later, exchange, address, is_rapid), now)
         else:
-            self.send_ack(exchange, address, granted_s, now, is_rapid=is_rapid)
+            self.send_ack(exchange, address, length, now, is_rapid=is_rapid)
         return True
 
-    def _ack_later(self, exchange: Exchange, address: Address, is_rapid: bool, lease_s: int, now: float) -> None:
+    def _ack_later(self, exchange: Exchange, address: Address, is_rapid: bool, length: Length, now: float) -> None:
         if (current := exchange.refreshed()) is not None:
-            self.send_ack(current, address, lease_s, now, is_rapid=is_rapid)
+            self.send_ack(current, address, length, now, is_rapid=is_rapid)
 
     def send_ack(
-        self, exchange: Exchange, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
+        self, exchange: Exchange, address: Address, length: Length, now: float, *, is_rapid: bool = False
     ) -> None:
         """Acknowledge a lease that this node or a peer has granted."""
-        self._replies.ack(exchange, address, lease_s, now, is_rapid=is_rapid)
+        self._replies.ack(exchange, address, length, now, is_rapid=is_rapid)
         if not is_rapid:
             self._allocator.ensure_supply(exchange.policy.scope, now)
-
-    def lease_time_s(self, exchange: Exchange, address: Address) -> int:
-        """Return the lease time, in seconds, to grant a client for ``address``."""
-        lease_s, reserved = exchange.lease_time_s(), exchange.policy.reserved
-        if reserved is None or reserved == address:
-            return lease_s
-        is_being_claimed = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
-        return min(lease_s, INTERIM_LEASE_S) if is_being_claimed else lease_s

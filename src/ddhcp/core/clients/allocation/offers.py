@@ -71,11 +71,11 @@ class Offers(Component):
         self._allocator.ensure_owner(address, now)
         if is_held or self._allocator.knows_owner(address, now):
             self._wait_queue.served_elsewhere(exchange, now)
-            self._committer.send_unheld_offer(exchange, address, exchange.lease_time_s(), now)
+            self._committer.send_unheld_offer(exchange, address, now)
 
     def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:
         """Send an OFFER without an address to a client that prefers IPv6-only operation (RFC 8925 3.3)."""
-        self._committer.send_unheld_offer(exchange, NO_ADDRESS, exchange.policy.lease_s, now)
+        self._committer.send_unheld_offer(exchange, NO_ADDRESS, now)
 
     def _offer(self, exchange: Exchange, address: Address, now: float) -> None:
         lease = self._leases.at(address)

@@ -7,6 +7,7 @@ DHCPv4 sends a NAK and the client starts over, the old address gets a lifetime o
 from __future__ import annotations
 
 import logging
+import math
 from collections import OrderedDict
 from functools import partial
 from typing import Final
@@ -73,6 +74,9 @@ class IaExchange(Exchange):
     def fqdn_flags(self) -> int:
         fqdn = self._transaction.request.fqdn
         return -1 if fqdn is None else fqdn.effective_flags
+
+    def prefix_lifetime_s(self, address: Address, now: float) -> float:
+        return self._owner.prefix_lifetime_s(address, now)
 
     def refreshed(self) -> Exchange | None:
         return self if self._owner.transactions.is_current(self._transaction) else None
@@ -151,6 +155,12 @@ class Associations(Component):
         """Return the address or prefix that a slot stands for in an IA."""
         named = [each for each in _named(association.ia) if slot_of(each.address, each.length) == slot]
         return lease_text(named[0].address, named[0].length) if named else lease_text(*self._slots.leased_at(slot))
+
+    def prefix_lifetime_s(self, slot: Address, now: float) -> float:
+        """Return for how long the followed prefix of a slot is valid, infinity if it is in none."""
+        run = self._slots.run_at(slot) if self._context.config.policy.followed6 else None
+        lifetimes_s = self._prefixes.lifetimes_s(run.address_at(slot), now) if run is not None else None
+        return math.inf if lifetimes_s is None else max(1, lifetimes_s[1])
 
     # --- steps ------------------------------------------------------------------------------------
 

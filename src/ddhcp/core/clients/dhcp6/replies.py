@@ -99,7 +99,7 @@ class Replies6(Component):
         address, preferred_s = run.address_at(association.slot), terms.preferred_s or valid_s
         limits_s = self._prefixes.lifetimes_s(address, now) if self._context.config.policy.followed6 else None
         if limits_s is not None:
-            preferred_s, valid_s = min(preferred_s, limits_s[0]), min(valid_s, max(1, limits_s[1]))
+            preferred_s = min(preferred_s, limits_s[0])
         return IaLease(address, run.length, min(valid_s, preferred_s), valid_s)
 
     def _report(self, transaction: Transaction, association: Association) -> None:

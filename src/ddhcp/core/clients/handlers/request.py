@@ -18,6 +18,7 @@ from ...bindings.eligibility import (
     Refusal,
     is_renewal,
 )
+from ...bindings.lease_time import TO_FORWARD, LeaseTimes
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.ownership import Ownership
@@ -53,6 +54,7 @@ class RequestHandler(Component):
         authority: Authority,
         ownership: Ownership,
         claimer: BlockClaimer,
+        lease_times: LeaseTimes,
         unclaimed: UnclaimedBlocks,
         eligibility: Eligibility,
         forwarding: Forwarding,
@@ -69,6 +71,7 @@ class RequestHandler(Component):
         self._authority = authority
         self._ownership = ownership
         self._claimer = claimer
+        self._lease_times = lease_times
         self._unclaimed = unclaimed
         self._eligibility = eligibility
         self._forwarding = forwarding
@@ -202,9 +205,7 @@ class RequestHandler(Component):
             holder = holder if exchange.owns(holder) else self._committer.cancel_offer(holder)
         if not self._is_admitted(exchange, address, holder, now):
             return
-        is_repeat = holder is not None and exchange.repeats(holder)
-        lease_s = self._committer.lease_time_s(exchange, address)
-        if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
+        if not self._committer.commit(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _refuse_misfit(
@@ -270,16 +271,13 @@ class RequestHandler(Component):
         """Ask the peer ``owner`` whether the client may have ``address``."""
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
-            self._forwarding.forward_request(
-                exchange, address, self._committer.lease_time_s(exchange, address), owner, now
-            )
+            lease_s = self._lease_times.length(exchange, address, TO_FORWARD, now).seconds
+            self._forwarding.forward_request(exchange, address, lease_s, owner, now)
 
     def _find_owner(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
-        index, lease_s = (
-            self._context.pool.index_of(address),
-            exchange.lease_time_s(),
-        )
+        index = self._context.pool.index_of(address)
+        lease_s = self._lease_times.length(exchange, address, TO_FORWARD, now).seconds
         # A peer can confirm an address for an offer although the announcement of its block is late or was lost.
         is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
         may_get_owner = self._ownership.is_learning or is_inquired
@@ -323,7 +321,8 @@ class RequestHandler(Component):
             self._without_owner(exchange, event.address, now)
         elif event.lease_s:
             self._committer.withdraw_offer(exchange)  # the client chose a peer with the same server identifier
-            self._committer.send_ack(exchange, event.address, event.lease_s, now)
+            length = self._lease_times.granted_elsewhere(exchange, event.address, event.lease_s, now)
+            self._committer.send_ack(exchange, event.address, length, now)
         else:
             self._replies.nak(exchange, "owner-refused", event.address, now)
 
