@@ -77,6 +77,7 @@ OPT_MAX_SIZE: Final = 57
 OPT_T1: Final = 58
 OPT_T2: Final = 59
 OPT_VENDOR_CLASS: Final = 60
+SEARCH_VENDOR_CLASS: Final = b"ddhcp-search"  # marks the messages by which ddhcp looks for foreign servers
 OPT_CLIENT_ID: Final = 61
 OPT_TFTP_SERVER: Final = 66
 OPT_BOOT_FILE: Final = 67

@@ -115,6 +115,8 @@ class Server(Component):
             self._queries.answer(request, link, now)
         elif kind == c.REQUEST:
             self._on_request(request, link, event, now)
+        elif request.options.get(c.OPT_VENDOR_CLASS) == c.SEARCH_VENDOR_CLASS:
+            self._context.count("dhcp.drop.search")
         elif (exchange := self._admit(request, link, event, now)) is not None:
             self._answer(exchange, kind, event, now)
 

@@ -10,6 +10,7 @@ from ...core.inspection.reach import MAX_SERVERS
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
+from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .arguments import Answer
 from .findings import FAILING, WARNING
@@ -91,7 +92,7 @@ class Check:
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(offered, reports, judged)
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
-            found += _strangers(reports)  # otherwise the reply may be a peer's
+            found += _foreign_servers(reports, self._name)  # otherwise the reply may be a peer's
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
             found.append(finding("not-checked", text))
@@ -186,11 +187,11 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
         )
 
 
-def _strangers(reports: Reports) -> Iterator[Problem]:
+def _foreign_servers(reports: Reports, name_of: Callable[[NodeIdentity], str]) -> Iterator[Problem]:
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     found = {
-        answer.source: subnet.network
-        for dated in reports.values()
+        f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network
+        for peer, dated in reports.items()
         for subnet in dated.report.subnets
         for answer in subnet.answers
         if not is_from(answer, ours)

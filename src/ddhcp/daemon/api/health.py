@@ -87,6 +87,7 @@ class DaemonState:
     addresses: tuple[OwnAddress, ...] = ()
     held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface
     http_file_errors: tuple[str, ...] = ()
+    client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -164,13 +165,14 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         )
     is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
-        lack, advice = "is missing, down, or has no IPv4 address, so its clients get no replies", ""
+        why = daemon.client_faults.get(name) or f"check `ip address show {name}`"
+        lack, advice = "is not served, so its clients get no replies", ""
         if name in daemon.dhcp6.up:
             lack = "is not ready for IPv4, so its clients get no DHCPv4 replies"
             advice = " For DHCPv6 alone, list it in ipv6-only-interfaces."
         yield finding(
             "client-link-down",
-            f"The client interface {name} {lack}. Check `ip address show {name}`.{advice}",
+            f"The client interface {name} {lack}: {why}.{advice}",
             is_failing=not is_any_up,
             subjects=[name],
         )

@@ -126,6 +126,7 @@ class ControlHandler:
             peers_unresolved=self._links.peers.unresolved(),
             client_interfaces=tuple(up),
             clients_missing=tuple(self._links.clients_missing()),
+            client_faults=self._links.client_faults(),
             clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
             dhcp6=self._links.dhcp6_status(),

@@ -19,9 +19,11 @@ from ...system.clock import boot_time
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from .interfaces import Interface, get_interface, host_addresses
-from .other_servers import find_dhcp_servers
+from .other_servers import THIS_MACHINE, Probe, find_dhcp_servers
 
 ASK_AGAIN_S: Final = 20.0  # so that service begins soon after the other server is switched off
+PROBATION_S: Final = 60.0  # spanning tree blocks a new port for 30 s, and at worst for 50 s
+PROBATION_ASK_S: Final = 6.0
 PEER_REPLY_S: Final = 1.0
 _UNNUMBERED: Final = {4: 31, 6: 127}  # prefixes of this length or longer have no room for clients
 
@@ -40,13 +42,18 @@ class PeerAddresses(Protocol):
 
 @dataclass(slots=True)
 class _Candidate:
-    """What is known about DHCPv4 on an interface. Once it ``is_clear`` it stays so: a rogue server stops nothing."""
+    """What is known about DHCPv4 on an interface.
+
+    Silence may only mean that the switch does not forward yet, so the search goes on during a probation. After that,
+    or after the first lease, an interface that ``is_clear`` stays so: a rogue server stops nothing.
+    """
 
     is_clear: bool = False
     ask_at: float = 0.0
+    probation_until: float = math.inf  # until the carrier is there
     answered: list[IPv4Address] | None = None  # the servers that answered the last DISCOVER, until they are judged
     judge_at: float = math.inf
-    foreign: list[IPv4Address] = field(default_factory=list)
+    foreign: list[str] = field(default_factory=list)
 
 
 class AutoInterfaces:
@@ -66,11 +73,11 @@ class AutoInterfaces:
 
     def held_back(self) -> dict[str, tuple[str, ...]]:
         """Return the foreign DHCP servers by the interface on which they answer."""
-        return {name: tuple(map(str, each.foreign)) for name, each in self._candidates.items() if each.foreign}
+        return {name: tuple(each.foreign) for name, each in self._candidates.items() if each.foreign}
 
     def deadline(self) -> float:
         """Return when :meth:`follow` is next due."""
-        waiting = [each for each in self._candidates.values() if not each.is_clear]
+        waiting = self._candidates.values()
         return min((min(x.judge_at, math.inf if self._is_asking else x.ask_at) for x in waiting), default=math.inf)
 
     def follow(self, listed: Sequence[str], now: float) -> dict[str, bool]:
@@ -83,15 +90,31 @@ class AutoInterfaces:
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
                 self._judge(name, candidate, [policy.subnets[each].network for each in subnets[4]], now)
                 is_clear = candidate.is_clear
-                if not is_clear and candidate.ask_at <= now and not self._is_asking:
-                    candidate.ask_at = now + (ASK_AGAIN_S if interface.is_up else PEER_REPLY_S)
-                    to_ask += [interface] if interface.is_up else []
+                if self._is_due(candidate, interface, now):
+                    to_ask.append(interface)
             if is_clear or subnets[6]:
                 found[name] = is_clear
         if to_ask:
             self._is_asking = True
-            self._run_in_thread(lambda: find_dhcp_servers(to_ask)).then(self._on_answers)
+            # Only a plain DISCOVER finds another swarm, but it takes an address from the partners.
+            probes = {x.name: Probe.SEARCH if found.get(x.name) else Probe.SEARCH | Probe.DISCOVER for x in to_ask}
+            self._run_in_thread(lambda: find_dhcp_servers(to_ask, probes.__getitem__)).then(self._on_answers)
         return found
+
+    def _is_due(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
+        """Return whether to ask on an interface now, and schedule the next time."""
+        if not interface.is_up:  # the cable may be moved to another network
+            candidate.ask_at, candidate.probation_until = now + PEER_REPLY_S, math.inf
+            return False
+        candidate.probation_until = min(candidate.probation_until, now + PROBATION_S)
+        if candidate.ask_at > now or self._is_asking:
+            return False
+        is_on_probation = now < candidate.probation_until and not candidate.foreign
+        if candidate.is_clear and not is_on_probation:
+            candidate.ask_at = math.inf
+            return False
+        candidate.ask_at = now + (PROBATION_ASK_S if is_on_probation else ASK_AGAIN_S)
+        return True
 
     def _on_answers(self, answers: dict[str, list[IPv4Address]] | Exception) -> None:
         self._is_asking, now = False, boot_time()
@@ -104,15 +127,19 @@ class AutoInterfaces:
             candidate.answered, candidate.judge_at = answers[name], now + (PEER_REPLY_S if answers[name] else 0.0)
 
     def _judge(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
-        if candidate.is_clear:
+        if candidate.ask_at == math.inf:
+            candidate.judge_at = math.inf
             return
         if any(map(self._has_leases, networks)):  # its clients rely on this swarm already
             candidate.is_clear, candidate.foreign = True, []
+            candidate.ask_at = candidate.judge_at = math.inf
         elif candidate.judge_at <= now:
-            ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
-            foreign = [each for each in candidate.answered or () if each not in ours]
+            ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())} - {
+                IPv4Address(THIS_MACHINE)
+            }
+            foreign = [_named(each) for each in candidate.answered or () if each not in ours]
             if foreign and foreign != candidate.foreign:
-                fields = {"interface": name, "servers": ",".join(map(str, foreign))}
+                fields = {"interface": name, "servers": ",".join(foreign)}
                 self._log.write(logging.WARNING, "interface-held-back", fields)
             candidate.is_clear, candidate.foreign, candidate.judge_at = not foreign, foreign, math.inf
 
@@ -120,6 +147,10 @@ class AutoInterfaces:
         leases = self._node.inspect.leases
         firsts = (leases(network.prefix, 1, lambda x: x.state == "leased", copies=each)[0] for each in (False, True))
         return any(lease.address in network for found in firsts for lease in found)
+
+
+def _named(server: IPv4Address) -> str:
+    return "a program on this machine" if str(server) == THIS_MACHINE else str(server)
 
 
 def _attached(policy: Policy, listed: Sequence[str], known: Collection[str]) -> Iterator[tuple[Interface, Subnets]]:

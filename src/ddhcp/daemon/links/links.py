@@ -120,6 +120,10 @@ class Links:
         others = {*self.clients_up(), *self.clients_without_policy(), *explained}
         return [name for name in self.client_names if name not in others]
 
+    def client_faults(self) -> dict[str, str]:
+        """Why each of :meth:`clients_missing` is unusable, as the log says."""
+        return {name: self._states.by_name.get(name, "") for name in self.clients_missing()}
+
     def dhcp6_status(self) -> Dhcp6Status:
         """The state of DHCPv6 on the client interfaces."""
         status, routes = Dhcp6Status() if self._links6 is None else self._links6.status(), self.prefix_routes

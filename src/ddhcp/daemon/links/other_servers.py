@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-from collections.abc import Sequence
+import struct
+from collections.abc import Callable, Sequence
+from enum import Flag, auto
 from functools import partial
 from ipaddress import IPv4Address
 from typing import Final
@@ -25,11 +27,24 @@ _ETH_P_IP: Final = 0x0800
 _ETHERNET_HEADER: Final = bytes(12) + _ETH_P_IP.to_bytes(2)
 _MAX_PACKET_BYTES: Final = 9216
 _TO_CLIENTS: Final = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))  # no IP options
+_ALL_HOSTS: Final = "224.0.0.1"
+_INTERFACE_INDEX: Final = struct.Struct("@8xi")  # struct ip_mreqn
+THIS_MACHINE: Final = "127.0.0.1"  # stands for another program, which answers from the same address as ddhcp
 
 Sender = tuple[str, str]  # of a reply: its source address, and its server identifier or DUID
 
 
-def find_dhcp_servers(interfaces: Sequence[Interface]) -> dict[str, list[IPv4Address]]:
+class Probe(Flag):
+    """What to send."""
+
+    DISCOVER = auto()  # every server sets an address aside
+    INFORM = auto()  # no server does, but ISC dhcpd ignores it unless it is authoritative
+    SEARCH = auto()  # messages that ddhcp ignores, so they take no address and tell it from other local programs
+
+
+def find_dhcp_servers(
+    interfaces: Sequence[Interface], probe: Callable[[str], Probe] = lambda name: Probe.DISCOVER
+) -> dict[str, list[IPv4Address]]:
     """Return, by interface, the servers that offer this machine a lease.
 
     An interface that could not be asked, as it went down, is left out.
@@ -39,25 +54,60 @@ def find_dhcp_servers(interfaces: Sequence[Interface]) -> dict[str, list[IPv4Add
         for each in (each for each in interfaces if each.mac):
             leave_out = partial(found.pop, each.name, None)
             try:
-                found[each.name] = ask_servers(questions, each, c.DISCOVER, leave_out)
+                found[each.name] = ask_servers(questions, each, probe(each.name), leave_out)
             except OSError:
                 leave_out()
         questions.ask(DISCOVERS, DISCOVER_WAIT_S)
     return {name: sorted({IPv4Address(server) for _, server in senders}) for name, senders in found.items()}
 
 
-def ask_servers(questions: Questions, interface: Interface, kind: int, on_error: Action = ignore) -> list[Sender]:
-    """Add a DHCPDISCOVER or DHCPINFORM to ``questions``. The returned list fills as servers reply. Raises OSError.
+def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_error: Action = ignore) -> list[Sender]:
+    """Add the probe's messages to ``questions``. The returned list fills as servers reply. Raises OSError.
 
     A packet socket needs no port 68, which a DHCP client may hold, and sees replies that the firewall drops.
     """
-    xid, expected = int.from_bytes(os.urandom(4)), c.OFFER if kind == c.DISCOVER else c.ACK
-    tap = open_tap(interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=False, protocol=_ETH_P_IP)
+    xids = {int.from_bytes(os.urandom(4)): each for each in probe}
+    own = {each[0] for each in (interface.ipv4, *interface.more_ipv4) if each}
+    tap = open_tap(
+        interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=Probe.SEARCH in probe, protocol=_ETH_P_IP
+    )
     senders: list[Sender] = []
-    questions.listen(tap, lambda: note_sender(senders, _sender(tap.recv(_MAX_PACKET_BYTES), xid, expected)), on_error)
+
+    def receive() -> None:
+        packet, (_, _, direction, *_) = tap.recvfrom(_MAX_PACKET_BYTES)
+        datagram = parse_udp_frame(_ETHERNET_HEADER + packet)
+        if datagram is None or (reply := _reply(datagram.payload)) is None or reply.xid not in xids:
+            return
+        if direction != socket.PACKET_OUTGOING:
+            note_sender(senders, (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)))
+        elif xids[reply.xid] is Probe.SEARCH and reply.server_identifier in own:
+            note_sender(senders, (THIS_MACHINE, THIS_MACHINE))
+
+    questions.listen(tap, receive, on_error)
     destination = (interface.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC)
-    questions.add(partial(tap.sendto, _request(interface, kind, xid), destination), on_error)
+    for xid, each in xids.items():
+        payload = _request(interface, c.INFORM if each is Probe.INFORM else c.DISCOVER, xid, each)
+        questions.add(partial(tap.sendto, _packet(interface, payload), destination), on_error)
+    if Probe.SEARCH in probe:
+        _ask_this_machine(questions, interface, senders)
     return senders
+
+
+def _ask_this_machine(questions: Questions, interface: Interface, senders: list[Sender]) -> None:
+    """Ask the programs that share port 67, such as dnsmasq. A UDP socket gets nothing that a packet socket sends.
+
+    A multicast reaches all of them, and with a TTL of 0 it stays on the machine.
+    """
+    sock, xid = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK), int.from_bytes(os.urandom(4))
+
+    def receive() -> None:
+        if (reply := _reply(sock.recv(_MAX_PACKET_BYTES))) is not None and reply.xid == xid:
+            note_sender(senders, (THIS_MACHINE, THIS_MACHINE))
+
+    questions.listen(sock, receive)
+    sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 0)
+    sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, _INTERFACE_INDEX.pack(interface.index))
+    questions.add(partial(sock.sendto, _request(interface, c.INFORM, xid, Probe.SEARCH), (_ALL_HOSTS, c.SERVER_PORT)))
 
 
 def note_sender(senders: list[Sender], sender: Sender | None) -> None:
@@ -66,24 +116,24 @@ def note_sender(senders: list[Sender], sender: Sender | None) -> None:
         senders.append(sender)
 
 
-def _request(interface: Interface, kind: int, xid: int) -> bytes:
-    """Return an IP packet from 0.0.0.0, so that firewalls treat even a DHCPINFORM like a new client's broadcast."""
+def _request(interface: Interface, kind: int, xid: int, probe: Probe) -> bytes:
     ciaddr = interface.ipv4[0] if kind == c.INFORM and interface.ipv4 is not None else NO_ADDRESS
-    payload = Message(
-        xid=xid, ciaddr=ciaddr, chaddr=interface.mac.ljust(c.CHADDR_SIZE, b"\0"),
-        flags=0 if ciaddr else c.FLAG_BROADCAST, options={c.OPT_MESSAGE_TYPE: bytes((kind,))},
-    ).encode().ljust(MIN_REPLY, b"\0")  # fmt: skip
+    options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
+    if probe is Probe.SEARCH:
+        options[c.OPT_VENDOR_CLASS] = c.SEARCH_VENDOR_CLASS
+    chaddr, flags = interface.mac.ljust(c.CHADDR_SIZE, b"\0"), 0 if ciaddr else c.FLAG_BROADCAST
+    return Message(xid=xid, ciaddr=ciaddr, chaddr=chaddr, flags=flags, options=options).encode().ljust(MIN_REPLY, b"\0")
+
+
+def _packet(interface: Interface, payload: bytes) -> bytes:
+    """Return an IP packet from 0.0.0.0, so that firewalls treat even a DHCPINFORM like a new client's broadcast."""
     frame = udp_frame(interface.mac, c.BROADCAST_MAC, 0, c.BROADCAST_ADDRESS, c.CLIENT_PORT, c.SERVER_PORT, payload)
     return frame[len(_ETHERNET_HEADER) :]
 
 
-def _sender(packet: bytes, xid: int, expected: int) -> Sender | None:
-    datagram = parse_udp_frame(_ETHERNET_HEADER + packet)
-    if datagram is None:
-        return None
+def _reply(payload: bytes) -> Message | None:
     try:
-        reply = Message.decode(datagram.payload)
+        reply = Message.decode(payload)
     except DecodeError:
         return None
-    is_ours = reply.xid == xid and reply.message_type == expected
-    return (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)) if is_ours else None
+    return reply if reply.message_type in (c.OFFER, c.ACK) else None
