@@ -53,9 +53,11 @@ $(VENV)/dev.stamp: requirements-dev.lock $(VENV)/runtime.stamp
 	@touch $@
 
 # The wheel's dependencies, so that the tests need no network.
-build/wheels.stamp: requirements.lock $(VENV)/dev.stamp
+build/wheels.stamp: requirements.lock requirements-dev.lock $(VENV)/dev.stamp
 	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements.lock \
 		--dest build/wheels
+	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements-dev.lock >build/versions.txt
+	@$(BIN)/pip download --quiet --disable-pip-version-check --constraint build/versions.txt apprise --dest build/wheels
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.

@@ -12,7 +12,7 @@ from ddhcp.daemon.alerts.messages import Message
 from ddhcp.daemon.setup.notify import wanted_destinations
 from support.receivers import MailServer, WebServer
 
-MESSAGE = Message("ddhcp on Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
+MESSAGE = Message("[ddhcp] Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
 
 
 def test_each_destination_gets_the_message_or_has_its_own_error():

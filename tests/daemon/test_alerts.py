@@ -168,5 +168,5 @@ def test_a_consequence_is_sent_if_it_outlasts_its_cause():
 def test_thousands_of_subjects_make_one_short_message():
     found = [finding("pool-full", "full", subjects=[f"net\n{number}" for number in range(2000)])]
     message = compose("attic", sent(found, found), ())
-    assert message.title == "ddhcp on attic: No free address (net 0, net 1, net 2, net 3 and 1,996 more)"
+    assert message.title == "[ddhcp] attic: No free address (net 0, net 1, net 2, net 3 and 1,996 more)"
     assert len(message.body) < 200

@@ -42,7 +42,7 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     second.run("ddhcp init --notify -", given=webhook)
     assert second.json("ddhcpctl status")["instance"] == instance  # no restart
     assert "URL 1 (http): sent" in second.run("ddhcpctl test-alert").stdout
-    assert web.received.pop()["title"] == "ddhcp on cellar: Test"
+    assert web.received.pop()["title"] == "[ddhcp] cellar: Test"
     first.write("/etc/ddhcp/hook", HOOK)
     first.run("cat >>/etc/ddhcp/lan.toml; ddhcpctl reload", given=SETTINGS)
     assert switch.lease(new_clients(4, 0))
@@ -55,7 +55,7 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     wait_until(lambda: mail.received[1:] and web.received[1:], TIMEOUT_S, "the second message")
     wait_until(lambda: code("/redundantz") == 200, TIMEOUT_S, "redundancy", 0.5)
 
-    titles = ["ddhcp on attic: Server unreachable (cellar)", "ddhcp on attic: Resolved: Server unreachable (cellar)"]
+    titles = ["[ddhcp] attic: Server unreachable (cellar)", "[ddhcp] attic: Resolved: Server unreachable (cellar)"]
     assert [each["subject"] for each in mail.received] == [each["title"] for each in web.received] == titles
     calls = first.run("grep peer-missing /run/calls").stdout.splitlines()
     assert calls == ["finding began peer-missing cellar", "finding ended peer-missing cellar"]

@@ -6,12 +6,15 @@ import os
 import re
 import shlex
 import sys
+import warnings
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from support.machine import Machine
+from support.machine import Machine, NoInit, run
+from support.receivers import MailServer, WebServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -55,7 +58,7 @@ def install(machine: Machine, directory: Path, command: str) -> None:
     machine.run("env", "-C", str(directory), *settings, "sh", "-c", command)
 
 
-def test_the_readme_installs_a_checkout_with_dashboard_and_unit(machine: Machine) -> None:
+def test_the_readme_installs_a_checkout_with_dashboard_unit_and_alerts(machine: Machine) -> None:
     (command,) = re.findall(r"^.*\bpipx install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
     checkout = Path("/tmp/checkout")
     machine.run("mkdir", str(checkout))
@@ -66,6 +69,21 @@ def test_the_readme_installs_a_checkout_with_dashboard_and_unit(machine: Machine
     machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
     machine.run("/usr/local/bin/ddhcp-install")
     assert machine.path(UNIT).exists()
+
+    run("ip", "link", "add", "alerts0", "up", "type", "veth", "peer", "name", "alerts1")
+    run("ip", "link", "set", "alerts1", "up")
+    run("ip", "address", "add", "192.168.9.2/24", "dev", "alerts0")
+    try:
+        machine.boot()
+        with closing(WebServer()) as web, closing(MailServer()) as mail:
+            urls = ("--notify", f"http://{web.address}", "--notify", f"{mail.url}&to=admin@example.org")
+            assert "ddhcp@lan" in machine.run(program, "init", "-c", "alerts0", "--dns", "192.168.9.2", *urls)
+            machine.run("/usr/local/bin/ddhcpctl", "test-alert")
+        assert len(web.received) == len(mail.received) == 1
+    except NoInit as problem:
+        warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
+    finally:
+        run("ip", "link", "delete", "alerts0")
 
 
 def test_the_package_installs_the_compiled_build_with_http(machine: Machine) -> None:

@@ -22,7 +22,7 @@ class Message(NamedTuple):
 
 def trial_message(server: str) -> Message:
     """Return the message of ``ddhcpctl test-alert``."""
-    return Message(f"ddhcp on {server}: Test", f"Alerts of the DHCP server {server} arrive here.", "info")
+    return Message(f"[ddhcp] {server}: Test", f"Alerts of the DHCP server {server} arrive here.", "info")
 
 
 def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str]) -> Message:
@@ -31,7 +31,7 @@ def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str]) -> 
     for each in sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING)):
         groups.setdefault((each.name, each.has_ended), []).append(each)
     worst, *others = groups.values()
-    title = f"ddhcp on {server}: {_heading(worst)}" + (f" (+{len(others)} more)" if others else "")
+    title = f"[ddhcp] {server}: {_heading(worst)}" + (f" (+{len(others)} more)" if others else "")
     kind = "success" if worst[0].has_ended else "failure" if worst[0].level == FAILING else "warning"
     return Message(title, "\n\n".join(_paragraph(group, flapping) for group in groups.values()), kind)
 
