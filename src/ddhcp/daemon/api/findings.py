@@ -37,7 +37,7 @@ STATUS_FINDINGS: Final = (
         "peer-missing",
         "Server unreachable",
         "A partner or replica is unreachable.",
-        "Start that server, or run `ddhcpctl retire` if it will stay off.",
+        "Start that server, or retire it if it will stay off.",
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
     Finding(

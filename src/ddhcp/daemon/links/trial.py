@@ -1,7 +1,7 @@
 """The packets of ``ddhcpctl check``: ask each link's DHCP servers as a client would, and try routers and DNS servers.
 
-DHCPINFORM and Information-request ask for options alone, so no server sets an address aside. They leave by a packet
-socket, which needs no client port, and which sees replies that this machine's firewall drops.
+DHCPINFORM and Information-request ask for options alone, and only foreign servers answer the DHCPDISCOVER. All leave
+by a packet socket, which needs no client port, and which sees replies that this machine's firewall drops.
 """
 
 from __future__ import annotations
@@ -17,12 +17,11 @@ from typing import Final, NamedTuple
 
 from ...core import dotted
 from ...dhcp import DecodeError
-from ...dhcp import constants as c
 from ...settings.config_warnings import is_unreachable
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
 from .interfaces import Interface, get_interface
-from .other_servers import Sender, ask_servers, note_sender
+from .other_servers import Probe, Sender, ask_servers, note_sender
 from .questions import Questions
 from .resolvers import OUTSIDE_NAME, Query, fault
 
@@ -103,7 +102,9 @@ def _ask_link(link: Link, results: Results, questions: Questions) -> None:
     interface = get_interface(link.name)
     if interface is not None and interface.mac and (interface.link_local if link.is_ipv6 else interface.ipv4):
         results.answers[link] = (
-            _ask_servers6(questions, interface) if link.is_ipv6 else ask_servers(questions, interface, c.INFORM)
+            _ask_servers6(questions, interface)
+            if link.is_ipv6
+            else ask_servers(questions, interface, Probe.INFORM | Probe.SEARCH)
         )
 
 
