@@ -25,6 +25,9 @@ class Format(enum.Enum):
     ODHCPD_LEASES = "odhcpd's leases"
     OPENWRT = "OpenWrt's configuration"
     PIHOLE = "Pi-hole's configuration"
+    XML = "the XML of pfSense, OPNsense or Windows"
+    ROUTEROS = "RouterOS's export"
+    ROUTEROS_LEASES = "RouterOS's leases"
     NOTHING = "an empty file"
 
 
@@ -47,8 +50,37 @@ _SIGNATURES = (
             _LINES,
         ),
     ),
-    (Format.DNSMASQ, re.compile(r"^\s*(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?$", _LINES)),
 )
+_DNSMASQ_LINE = re.compile(r"(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?", re.ASCII)
+_DNSMASQ_SERVICE = re.compile(r"^[ \t]*(--)?dhcp-(range|host|option)[ \t]*=", _LINES)
+_XML_ROOT = re.compile(r"^<(pfsense|opnsense|DHCPServer)[\s>]", _LINES)
+_ROUTEROS = re.compile(r"^(\[.{1,80}>)?[ \t]*(/ ?ip[ /](dhcp-server|pool|address)\b|#.{0,60} by RouterOS \d)", _LINES)
+_ROUTEROS_LEASE = re.compile(r"^ {0,4}\d+ [ A-Z]*+(;;;.*\n *|comment=.* )?address=\S+ +mac-address=", _LINES)
+_BY_HAND = "write the subnets by hand (ddhcp --example), and load the hosts with ddhcpctl reserve --import"
+# Files that the import cannot read, each with what it is and the way forward. The first match wins.
+_UNREADABLE = {
+    r"^-+ BEGIN config\.xml -+": "an encrypted backup of pfSense or OPNsense; download one without encryption",
+    r"^(Columns: | *# +)ADDRESS,? +MAC-ADDRESS(?=.*\n(.*\n){0,2} *\d+ )": (
+        "a table of RouterOS; pass the output of /export, and of /ip dhcp-server lease print terse"
+    ),
+    r"^/\* === vyatta-config-version:.*ubnt": (
+        "a configuration of EdgeOS; pass the router's /opt/vyatta/etc/dhcpd.conf, or with use-dnsmasq its /etc/dnsmasq.d"
+    ),
+    r"^[ \t]*(set service dhcp(v6)?-server |shared-network-name \S+ \{|/[/*][ =]*(vyos|vyatta)-config-version)": (
+        "a configuration of VyOS or EdgeOS; pass the file that the router generates: /run/kea/kea-dhcp4.conf, "
+        "/run/dhcp-server/dhcpd.conf or /opt/vyatta/etc/dhcpd.conf"
+    ),
+    r"^(\S+\(config\)#)?[ \t]*(ip dhcp (pool|excluded-address) |interface (Gigabit|Fast)Ethernet ?\d)": (
+        f"a configuration of Cisco IOS, which is not imported; {_BY_HAND}"
+    ),
+    r"^(schema_version: \d| +(gateway_ip|upstream_dns):)|\A\s*\{\s*(\"version\": ?1,\s*)?\"leases\":\s*\[\s*\{\s*\"expires": (
+        f"a file of AdGuard Home, which is not imported; {_BY_HAND}"
+    ),
+    r"^config system (global|dhcp server)$": f"a configuration of FortiOS, which is not imported; {_BY_HAND}",
+    r"^[ \t]*(dhcp-local-server|address-assignment) \{": f"a configuration of Junos, which is not imported; {_BY_HAND}",
+    r"(?i)^[ \t]*dhcp server \S+ add scope ": "a dump of Windows's netsh; pass the file of Export-DhcpServer -Leases",
+}
+_SEARCHED = 4 << 20  # characters in which other products are recognised; only lease files are longer
 _ANSWER = re.compile(r"\[\s*\{")  # a response of Kea's control agent
 _SETUP_VARIABLES = re.compile(r"^(PIHOLE_INTERFACE|DHCP_START|DHCP_ACTIVE)=", _LINES)
 
@@ -63,6 +95,8 @@ def detect(text: str, name: str) -> Format:
     rest = text[skipped.end() if skipped else 0 :]
     if not rest:
         return Format.NOTHING
+    if appliance := _appliance(text[:_SEARCHED], rest, name):
+        return appliance
     if rest[0] == "{" or (rest.startswith("[") and _ANSWER.match(rest)) or rest.startswith("<?include"):
         return Format.KEA
     if dnsmasq_leases.is_lease(rest.partition("\n")[0]):
@@ -72,4 +106,27 @@ def detect(text: str, name: str) -> Format:
     for kind, sign in _SIGNATURES:
         if sign.search(text):
             return kind
-    raise ImportFailed(f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea or ISC dhcpd")
+    if _is_dnsmasq(text):
+        return Format.DNSMASQ
+    raise ImportFailed(
+        f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea, ISC dhcpd, pfSense, "
+        "OPNsense, Windows Server or RouterOS"
+    )
+
+
+def _appliance(text: str, after_comments: str, name: str) -> Format | None:
+    """Recognise the files of appliances. They come first, as they may quote lines of the other formats."""
+    if (after_comments.startswith("<") and not after_comments.startswith("<?include")) or _XML_ROOT.search(text):
+        return Format.XML
+    if _ROUTEROS_LEASE.search(text):
+        return Format.ROUTEROS_LEASES
+    for sign, what in _UNREADABLE.items():
+        if re.search(sign, text, _LINES):
+            raise ImportFailed(f"{name} is {what}")
+    return Format.ROUTEROS if _ROUTEROS.search(text) else None
+
+
+def _is_dnsmasq(text: str) -> bool:
+    """A single word is a valid line for dnsmasq, so a few such lines prove nothing."""
+    lines = [line for line in map(str.strip, text.split("\n")) if line[:1] not in ("", "#")]
+    return bool(_DNSMASQ_SERVICE.search(text)) or 2 * len(list(filter(_DNSMASQ_LINE.fullmatch, lines))) > len(lines)

@@ -94,6 +94,7 @@ class Host:
     tags: set[str] = field(default_factory=set)
     subnets: list[Subnet] | None = None  # where it applies if it has no address; None: everywhere
     declaration: str = ""  # with the location, names a statement that may have declared the host for both families
+    label: str = ""  # for operators; never sent to the client
 
     @property
     def identity(self) -> Condition:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from .appliances.context import Context
+from .appliances.documents import Appliance
 from .dnsmasq import debian, odhcpd_leases, pihole
 from .dnsmasq import leases as dnsmasq_leases
 from .dnsmasq.config import Dnsmasq
@@ -24,6 +26,7 @@ _SERVERS = {
     Format.PIHOLE: "Pi-hole",
 }  # fmt: skip
 _DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
+_FAMILIES = ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY, {Format.XML, Format.ROUTEROS})
 _PACKAGE_BACKUPS = (".dpkg-dist", ".dpkg-old", ".dpkg-new")
 
 
@@ -48,6 +51,7 @@ class _Readers:
         self._openwrt = OpenWrt(self._dnsmasq)
         self._isc = Isc(model, host_network, self._files, now)
         self._kea = Kea(model, self._files)
+        self._appliance = Appliance(Context(model, host_network, now))
         self._formats = set[Format]()
         self._lease_files: list[Path] = []
 
@@ -88,6 +92,10 @@ class _Readers:
                 self._kea.read(text, name)
             case Format.ISC:
                 self._isc.read(text, name)
+            case Format.XML:
+                self._appliance.read_xml(text, name)
+            case Format.ROUTEROS:
+                self._appliance.read_routeros(text, name)
             case Format.ISC_DEFAULTS:
                 self._isc.read_defaults(text, name)
             case Format.DNSMASQ_DEFAULTS:
@@ -107,6 +115,8 @@ class _Readers:
                 dnsmasq_leases.read(text, name, model, now)
             case Format.ODHCPD_LEASES:
                 odhcpd_leases.read(text, name, model)
+            case Format.ROUTEROS_LEASES:
+                self._appliance.read_routeros_leases(text, name)
             case Format.ISC_LEASES:
                 self._isc.read_leases(text, name, model)
             case Format.KEA_LEASES:
@@ -118,7 +128,7 @@ class _Readers:
     def finish(self) -> None:
         model, formats = self._model, self._formats
         model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
-        if sum(bool(formats & family) for family in ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY)) > 1:
+        if sum(bool(formats & family) for family in _FAMILIES) > 1:
             raise ImportFailed(f"the files configure {' and '.join(model.servers)}; import one server at a time")
         if Format.OPENWRT in formats:
             self._openwrt.finish()
@@ -127,6 +137,7 @@ class _Readers:
         if Format.OPENWRT in formats:
             self._openwrt.finish_odhcpd()
         self._isc.finish()
+        self._appliance.finish()
         if model.dhcp6.subnets or model.dhcp6.leases:
             for path in self._lease_files if model.dhcp6.leases else [Path(model.dhcp6.lease_file or model.lease_file)]:
                 server_duid.read_stored(path, model)

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from ..settings.labels import MAX_LENGTH
 from .model import Host, ImportModel
+from .report import printable
 from .rules import LeaseTimes
 from .toml_values import Table
 from .validation import is_name
@@ -42,6 +44,12 @@ def identifier_table(host: Host) -> Table:
         "circuit-id": host.circuit_ids, "remote-id": host.remote_ids,
     }  # fmt: skip
     return {key: values if values[1:] else values[0] for key, values in identifiers.items() if values}
+
+
+def label_table(host: Host) -> Table:
+    """Return a reservation's label as one line of limited length."""
+    label = printable(" ".join(host.label.split()))[:MAX_LENGTH].strip()
+    return {"name": label} if label else {}
 
 
 def host_settings(host: Host, classes: Mapping[str, str], model: ImportModel) -> Table:

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
-from .conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
+from .conditions import ALWAYS, NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from .model import Host, ImportFailed, ImportModel, Range, Subnet, Subnet6, SubnetIndex
 from .report import Severity, printable
 
@@ -26,16 +26,20 @@ _SWITCH_DEFAULTS = {
 
 
 def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None) -> list[Subnet]:
-    """Return the subnets that have addresses to assign, in file order."""
+    """Return the subnets that have addresses to assign, or options of their own for DHCPINFORM, in file order."""
     index = SubnetIndex(model.subnets)
     with_hosts = {index.find(host.address) for host in model.hosts if host.address}
+    common = set.intersection(*map(_options, model.subnets)) if model.subnets else set()
+    assigning = set[Subnet]()
     chosen: list[Subnet] = []
     for subnet in sorted(model.subnets, key=lambda each: each.network):
         network = subnet.network
         if within is not None and not (isinstance(within, IPv4Network) and network.subnet_of(within)):
             continue
         _check_pools(subnet, model)
-        if subnet not in with_hosts and not any(pool.ranges for pool in subnet.pools):
+        if subnet in with_hosts or any(pool.ranges for pool in subnet.pools):
+            assigning.add(subnet)
+        elif _options(subnet) <= common or _encloses_another(subnet, model):
             continue
         if not is_servable(network):
             model.note(subnet.location, network, "not served; a subnet is a unicast /8 to /30", Severity.SERVICE)
@@ -45,7 +49,16 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
             model.note(subnet.location, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
         else:
             chosen.append(subnet)
-    return list(filter(set(chosen).__contains__, model.subnets))
+    return [] if assigning.isdisjoint(chosen) else list(filter(set(chosen).__contains__, model.subnets))
+
+
+def _options(subnet: Subnet) -> set[tuple[object, bytes]]:
+    rules = (rule for scope in subnet.scopes for rule in scope if rule.condition == ALWAYS)
+    return {(rule.key, rule.value) for rule in rules if isinstance(rule.value, bytes)}
+
+
+def _encloses_another(subnet: Subnet, model: ImportModel) -> bool:
+    return any(each is not subnet and each.network.subnet_of(subnet.network) for each in model.subnets)
 
 
 def nothing_to_serve(model: ImportModel, within: IPv4Network | IPv6Network | None) -> ImportFailed:

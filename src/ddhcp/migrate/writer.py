@@ -24,7 +24,7 @@ from .option_inheritance import Levels4, Profile
 from .options import RELAY_AGENT
 from .report import Location, printable, report, wrap
 from .rules import TIMES, LeaseTimes
-from .tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, reaches_dhcpv6
+from .tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, label_table, reaches_dhcpv6
 from .toml_values import Table, profile_table
 from .validation import nothing_to_serve, select_hosts, select_subnets, select_switches
 
@@ -218,7 +218,7 @@ class _Builder:
         settings |= self._table(self._levels.hosts[host], self._all_times, host.location)
         if settings or self._classes.tables or self._classes.tests_known or not host.address:
             table |= self._restriction(self._hosts[host])
-        return table | settings
+        return label_table(host) | table | settings
 
 
 def _times(profiles: list[Profile]) -> set[LeaseTimes]:

@@ -62,7 +62,9 @@ def _literal(word: str) -> str:
     return f'"{word}"' if word.isascii() and '"' not in word else word.data.hex(":")
 
 
-def _unescaped(text: str) -> str:
+def unescaped(text: str) -> str:
+    """Resolve the backslash escapes of a quoted string."""
+
     def replace(found: re.Match[str]) -> str:
         if found[1] or found[2]:
             return chr(int(found[1], 8) & 255 if found[1] else int(found[2], 16))
@@ -85,7 +87,7 @@ def parse(text: str, name: str) -> list[Statement]:
         if not current.words:
             current.line = line
         if token[1] is not None:
-            current.words.append(Quoted(_unescaped(token[1].encode().decode("latin-1"))))
+            current.words.append(Quoted(unescaped(token[1].encode().decode("latin-1"))))
             line += word.count("\n")
         elif word in "{}" and current.words[2:3] == ["code"] and (word == "{" or "{" in current.words):
             current.words.append(word)  # the record type of an option definition

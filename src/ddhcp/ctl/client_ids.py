@@ -1,0 +1,25 @@
+"""Restore the client identifiers that the Windows DHCP server exports without their type byte."""
+
+from __future__ import annotations
+
+_MAC_BYTES = 6
+_MAX_BYTES = 255
+_TEXT, _ETHERNET, _IAID_AND_DUID = b"\x00", b"\x01", b"\xff"  # RFC 2132 9.14, RFC 4361 6.1
+_DUID_TYPES = (b"\0\1", b"\0\2", b"\0\3", b"\0\4")
+
+
+def from_windows(data: bytes) -> tuple[bytes, list[bytes]]:
+    """Return a client's MAC address, or else the values that its option 61 may have, the most likely first.
+
+    The MAC address within a DUID is not used, as cloned machines share it. Raises ValueError.
+    """
+    if len(data) >= _MAX_BYTES:
+        raise ValueError("the client identifier is too long")
+    if len(data) == _MAC_BYTES or (len(data) == _MAC_BYTES + 1 and data.startswith(_ETHERNET)):
+        return data[-_MAC_BYTES:], []
+    if data[4:6] in _DUID_TYPES:
+        return b"", [_IAID_AND_DUID + data]
+    if data.startswith(_IAID_AND_DUID) and data[5:7] in _DUID_TYPES:
+        return b"", [data]
+    candidates = (data if data.startswith(_TEXT) else _TEXT + data), _ETHERNET + data, data
+    return b"", list(dict.fromkeys(candidates))

@@ -1,0 +1,1 @@
+"""Readers for the DHCPv4 service of pfSense, OPNsense, Windows Server and RouterOS."""

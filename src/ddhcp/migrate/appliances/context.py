@@ -1,0 +1,72 @@
+"""What all readers of appliances do alike: report faults and unread settings, resolve names, and give advice."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
+
+from ..host_network import HostNetwork
+from ..model import NO_EQUIVALENT, ImportFailed, ImportModel, is_within
+from ..report import Severity
+from .record import Record
+
+SWITCHED_OFF = "left out, as it is switched off"
+STAYS_IPV6 = "DHCPv6 and router advertisements are not imported; leave them on in the old server, or see ipv6.md"
+DYNAMIC_DNS = "dynamic DNS updates are not imported; set them up in [ddns], see names.md"
+_HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
+
+
+@dataclass(frozen=True)
+class Context:
+    """The import that an appliance's file is read into. ``host_network`` is this machine, not the appliance."""
+
+    model: ImportModel
+    host_network: HostNetwork
+    now: float
+
+    def note(self, record: Record, what: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
+        """Add a note at the line of a record."""
+        self.model.note(record.location, what, cause, severity)
+
+    @contextlib.contextmanager
+    def reporting(self, record: Record, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:
+        """Turn an invalid value into a note."""
+        try:
+            yield
+        except (ValueError, OverflowError, ImportFailed) as error:
+            self.note(record, what, f"left out: {error}", severity)
+
+    def note_unread(self, record: Record, no_effect: str) -> None:
+        """Name the settings that were not read, except those that match the pattern ``no_effect``.
+
+        Their values are never quoted, as they may be keys.
+        """
+        for each in record.unread():
+            if not re.fullmatch(no_effect, each.name):
+                self.note(each, each.name, NO_EQUIVALENT)
+
+    def addresses(self, record: Record, names: Iterable[str]) -> list[IPv4Address]:
+        """Parse addresses, and resolve host names as the old server did. Those that are neither are reported."""
+        found: list[IPv4Address] = []
+        for name in names:
+            if not _HOST_NAME.fullmatch(name):
+                with self.reporting(record, name):
+                    found.append(IPv4Address(name))
+            elif resolved := self.host_network.resolve(name):
+                cause = "host name resolved once, during the import; update the address if it changes"
+                self.note(record, f"{name} = {resolved[0]}", cause, Severity.OPERATION)
+                found += resolved
+            else:
+                self.note(record, name, "the host name does not resolve; use its address")
+        return found
+
+    def advise(self, within: IPv4Network | IPv6Network | None) -> None:
+        """List the subnets whose clients cannot reach this machine by broadcast."""
+        subnets = [each for each in self.model.subnets if is_within(each.network[0], within)]
+        attached = {each.link for each in subnets if self.host_network.interface_in(each.network)}
+        if remote := [str(each.network) for each in subnets if each.link not in attached]:
+            step = "This machine has no address in these subnets. Give it one, or point their DHCP relay at it:"
+            self.model.next_steps[step] = remote

@@ -1,0 +1,173 @@
+"""Read the subnets, pools and static mappings in the section ``dhcpd`` of pfSense and OPNsense."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from ipaddress import IPv4Address, IPv4Network
+
+from ..conditions import ALWAYS, DECLARED, KNOWN, Atom, Condition, Test, all_of, any_of, negate
+from ..kea.options import octets
+from ..model import Host, Pool, Range, Subnet
+from ..options import DNS_SERVERS, ROUTERS
+from ..report import Severity
+from ..rules import BROADCAST, Rule, restrict
+from .context import DYNAMIC_DNS, SWITCHED_OFF, Context
+from .dhcpd_options import DhcpdOptions, dhcpd_string
+from .firewall import Backend, Firewall, is_set
+from .record import Record
+from .values import mac_address, mac_prefix, packed
+
+# Display, statistics, settings that depend on a switch, and details of what has a note of its own.
+_NO_EFFECT = (
+    "descr|dhcpleaseinlocaltime|statsgraph|disablepingcheck|arp_table_static_entry|custom_kea_config|netmask|netboot"
+    "|next-?server|rootpath|uefihttpboot|(filename|ddns|omapi|failover_).*|(early)?dnsregpolicy"
+)
+_SWITCHES = {
+    "ddnsupdate": (DYNAMIC_DNS, Severity.OPERATION),
+    "staticarp": ("the firewall talks only to its own static mappings; keep them up to date there", Severity.OPERATION),
+    "nonak": ("a denied client may now get a DHCPNAK", Severity.OPTIONS),
+    "ignorebootp": ("ddhcp answers BOOTP clients that have a reservation", Severity.OPTIONS),
+}
+_USUAL_PREFIX = 24
+
+
+class DhcpdSection:
+    """Adds the enabled interfaces of the section to the import."""
+
+    def __init__(self, context: Context, firewall: Firewall) -> None:
+        self._context, self._firewall = context, firewall
+        self._is_kea = firewall.backend is Backend.PFSENSE_KEA
+        self._options = DhcpdOptions(context, firewall)
+        self._interfaces = [x for x in firewall.root.one("dhcpd").children if x.children and x.name != "dhcpddata"]
+        self._homes: dict[Host, Subnet] = {}
+
+    def read(self) -> None:
+        """Read the section."""
+        context, common, subnets = self._context, self._options.of_server(), dict[Subnet, Record]()
+        for record in self._interfaces:
+            if self._is_enabled(record):
+                with context.reporting(record, f"DHCP on {record.name}", Severity.SERVICE):
+                    subnets[self._subnet(record, common)] = record
+            elif record.text("range/from") or record.entries("staticmap"):
+                context.note(record, f"DHCP on {record.name}", SWITCHED_OFF, Severity.OPERATION)
+        for subnet, record in subnets.items():
+            for each in record.entries("staticmap"):
+                with context.reporting(each, f"staticmap {each.text('mac')} {each.text('ipaddr')}", Severity.SERVICE):
+                    self._homes[self._host(each, record, subnet)] = subnet
+        self._place_hosts()
+        for subnet, record in subnets.items():
+            for each in (record, *record.entries("pool")):
+                with context.reporting(each, f"a range of {record.name}", Severity.SERVICE):
+                    self._pool(each, subnet, [] if each is record else self._options.of_pool(each))
+                self._note_rest(each)
+        context.model.subnets += subnets
+        context.model.hosts += self._homes
+
+    def _is_enabled(self, record: Record) -> bool:
+        return is_set(record, "enable") and (self._firewall.is_partial or record.name in self._firewall.interfaces)
+
+    def _subnet(self, record: Record, common: list[Rule]) -> Subnet:
+        network, implied = self._guess_link(record) if self._firewall.is_partial else self._link(record)
+        first = self._interfaces[0]  # pfSense keeps the settings of the whole server there
+        if is_set(first, "alwaysbroadcast") and not self._is_kea:
+            implied.append(Rule(BROADCAST, True))
+        switches = {
+            "authoritative": not is_set(first, "disableauthoritative"),
+            "ignore-client-id": is_set(record, "ignoreclientuids") or is_set(record, "ignoreuids"),
+            "echo-client-id": not self._is_kea,
+        }
+        scopes = [common, implied, self._options.of_interface(record)]
+        return Subnet(record.location, network, scopes=scopes, switches=switches)
+
+    def _link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
+        """Return an interface's network, and the router and DNS servers that the firewall implies there."""
+        firewall, own = self._firewall, self._firewall.addresses.get(record.name)
+        if own is None:
+            raise ValueError("the interface has no valid static IPv4 address")
+        resolvers = firewall.resolvers(own.ip)
+        if resolvers != [own.ip] and firewall.is_opnsense and not record.items("dnsserver"):
+            cause = "the firewall's own resolvers are off; if a plugin answers DNS there, set the option dns-servers"
+            self._context.note(record, own.network, cause)
+        rules = [Rule(DNS_SERVERS, packed(resolvers) or None)]
+        if not record.text("gateway"):
+            if firewall.is_router():
+                rules.append(Rule(ROUTERS, own.ip.packed))
+            else:
+                cause = "clients get no router, as the firewall has no IPv4 gateway; set routers if they need one"
+                self._context.note(record, own.network, cause)
+        return own.network, rules
+
+    def _guess_link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
+        first, last = _range(record)
+        network = self._context.host_network.network_of(first, last)
+        if network is None:
+            length = min(_USUAL_PREFIX, 32 - (int(first) ^ int(last)).bit_length())
+            network = IPv4Network((first, length), strict=False)
+        cause = (
+            "the backup lacks the interfaces, so the subnet mask is a guess, and the default router, DNS servers and "
+            'domain are missing; import a backup of the area "All"'
+        )
+        self._context.note(record, network, cause, Severity.SERVICE)
+        return network, []
+
+    def _pool(self, record: Record, subnet: Subnet, rules: list[Rule]) -> None:
+        condition = self._admission(record, subnet)
+        if record.text("range/from") or record.text("range/to"):
+            pool = Pool(record.one("range").location, [_range(record)], condition)
+            subnet.scopes.append(restrict(rules, Atom(Test.POOL, len(subnet.pools))))
+            subnet.pools.append(pool)
+
+    def _admission(self, record: Record, subnet: Subnet) -> Condition:
+        allowed = [mac_prefix(each) for each in record.items("mac_allow")]
+        not_denied = negate(any_of(map(mac_prefix, record.items("mac_deny"))))
+        listed = all_of(any_of(allowed) if allowed else ALWAYS, not_denied)
+        mode = record.text("denyunknown")
+        if mode == "disabled" or not is_set(record, "denyunknown"):
+            return listed
+        visitors = [host for host, home in self._homes.items() if home is not subnet and not host.address]
+        anywhere = any_of((DECLARED, *(host.identity for host in visitors if host.subnets)))
+        if mode != "class":
+            return all_of(listed, anywhere)
+        here = all_of(KNOWN, negate(any_of(host.identity for host in visitors if not host.subnets)))
+        if self._is_kea:
+            return all_of(listed, here)
+        return all_of(not_denied, any_of((here, all_of(any_of(allowed), anywhere))))  # any one "allow" satisfies dhcpd
+
+    def _host(self, record: Record, interface: Record, subnet: Subnet) -> Host:
+        host = Host(record.location, hostname=re.sub("[ .]", "_", record.text("hostname")), label=record.text("descr"))
+        host.macs = [mac_address(each) for each in record.items("mac")]
+        if (text := record.text("cid")) and not (self._is_kea and host.macs):
+            host.client_ids = [_kea_client_id(text) if self._is_kea else dhcpd_string(text)]
+        if text := record.text("ipaddr"):
+            host.address = IPv4Address(text)
+        host.subnets = [subnet]
+        host.scopes = [self._options.of_host(record, interface)]
+        self._note_rest(record)
+        return host
+
+    def _place_hosts(self) -> None:
+        """Let a device's only mapping apply on all interfaces if it has no address, as in dhcpd."""
+        mappings = Counter(host.identity for host in self._homes)
+        for host in self._homes:
+            if not (self._is_kea or host.address) and mappings[host.identity] == 1:
+                host.subnets = None
+
+    def _note_rest(self, record: Record) -> None:
+        for key, (cause, severity) in _SWITCHES.items():
+            if is_set(record, key):
+                self._context.note(record.one(key), key, cause, severity)
+        if record.text("failover_peerip"):
+            self._context.model.note_failover(record.one("failover_peerip").location, "failover_peerip")
+        self._context.note_unread(record, _NO_EFFECT)
+
+
+def _range(record: Record) -> Range:
+    return IPv4Address(record.text("range/from")), IPv4Address(record.text("range/to"))
+
+
+def _kea_client_id(text: str) -> bytes:
+    try:
+        return octets(text)
+    except ValueError:
+        return text.lower().encode()

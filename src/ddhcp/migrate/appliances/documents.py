@@ -1,0 +1,69 @@
+"""Pass an appliance's files to its reader."""
+
+from __future__ import annotations
+
+from ..model import ImportFailed
+from ..report import Location, Severity, printable
+from . import config_xml, routeros_leases, windows, xml_syntax
+from .context import Context
+from .routeros import RouterOs
+from .routeros_export import Export
+
+_ROUTEROS = "RouterOS"
+_BY_ROOT = {
+    "pfsense": ("pfSense", config_xml.read),
+    "dhcpd": ("pfSense", config_xml.read),
+    "opnsense": ("OPNsense", config_xml.read),
+    "DHCPServer": ("Windows Server", windows.read),
+}
+
+
+class Appliance:
+    """Reads the files of one appliance. Call :meth:`finish` after the last one. Raises :class:`ImportFailed`."""
+
+    def __init__(self, context: Context) -> None:
+        self._context, self._export = context, Export(context)
+        self._server = self._file = ""
+
+    def read_xml(self, text: str, name: str) -> None:
+        """Read a file of pfSense, OPNsense or Windows."""
+        model = self._context.model
+        root = xml_syntax.parse(text, name, model.progress)
+        if root.name not in _BY_ROOT:
+            raise ImportFailed(
+                f"{name} is XML with the root <{printable(root.name[:40])}>; pass a whole config.xml of pfSense or "
+                "OPNsense, or the file of Export-DhcpServer"
+            )
+        server, read = _BY_ROOT[root.name]
+        self._claim(server, name)
+        from_lease_files = dict(model.leases)  # newer than the leases in a backup
+        read(root, self._context)
+        model.leases |= from_lease_files
+
+    def read_routeros(self, text: str, name: str) -> None:
+        """Read an export of RouterOS. The menus may be in several files."""
+        if self._server != _ROUTEROS:
+            self._claim(_ROUTEROS, name)
+        self._export.read(text, name)
+
+    def read_routeros_leases(self, text: str, name: str) -> None:
+        """Read a list of RouterOS's leases."""
+        routeros_leases.read(text, name, self._context)
+
+    def _claim(self, server: str, name: str) -> None:
+        if self._server:
+            raise ImportFailed(f"{self._file} and {name} each configure a server; import one server at a time")
+        self._server, self._file = server, name
+        self._context.model.servers.append(server)
+
+    def finish(self) -> None:
+        """Complete the import, if a file was an appliance's."""
+        model = self._context.model
+        if not self._server:
+            return
+        if self._server == _ROUTEROS:
+            RouterOs(self._context, self._export).read()
+        model.advise = self._context.advise
+        if not model.subnets and all(note.severity is not Severity.SERVICE for note in model.notes):
+            cause = f"{self._server} has no enabled DHCPv4 server in this file; pass one from when it served clients"
+            model.note(Location(self._file), "", cause, Severity.SERVICE)

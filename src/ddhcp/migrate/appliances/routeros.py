@@ -1,0 +1,264 @@
+"""Build subnets and reservations from a RouterOS export.
+
+RouterOS has no subnets: a server picks an address, and the most specific network around it gives the options.
+They take precedence in the order static lease, matcher, server, network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from itertools import pairwise
+
+from ..conditions import Atom, Condition, Test, any_of, negate
+from ..isc import scopes
+from ..model import Host, Pool, Range, Subnet
+from ..options import VENDOR_CLASS, code_of, is_address
+from ..report import Severity
+from ..rules import DENY, Rule, restrict
+from ..validation import is_servable
+from .context import Context
+from .record import Record
+from .routeros_export import LEASES, MATCHERS, SERVERS, VENDOR_CLASSES, Export
+from .routeros_options import RouterOptions
+from .routeros_syntax import client_id, octets, readable
+from .values import fixed_lease, hexadecimal, mac_address
+
+_DEFAULT_LEASES_S = (((7, 9), 1800), ((6, 15), 600), ((0, 0), 259200))  # since each version
+_NO_EFFECT = (
+    "comment|conflict-detection|allow-dual-stack-queue|insert-queue-before|parent-queue|queue-type|bootp-lease-time"
+    "|use-framed-as-classless|src-address|server-address"
+)
+_ON_THE_ROUTER = ("lease-script", "rate-limit", "address-list", "address-lists", "routes")
+_USUAL = {"bootp-support": "static", "client-mac-limit": "unlimited"}
+
+
+@dataclass(eq=False)
+class _Server:
+    record: Record
+    addresses: list[IPv4Interface]  # the router's, on the server's interface
+    matchers: list[tuple[Record, Condition]] = field(default_factory=list)
+
+    def is_named_by(self, entry: Record) -> bool:
+        return entry.text("server") in ("", "all", self.record.text("name"))
+
+
+@dataclass(frozen=True)
+class _Origin:
+    """The server of a subnet, and the address whose network gives the subnet its options."""
+
+    server: _Server
+    address: IPv4Address
+
+
+class RouterOs:
+    """Adds the enabled servers of an export to the import."""
+
+    def __init__(self, context: Context, export: Export) -> None:
+        self._context, self._export = context, export
+        self._options = RouterOptions(context, export)
+        self._servers = [_Server(each, export.addresses(each.text("interface"))) for each in export.entries[SERVERS]]
+        self._pooled_leases = [each for each in export.entries[LEASES] if _pool_of(each)]
+        self._subnets: dict[Subnet, _Origin] = {}
+
+    def read(self) -> None:
+        """Read the servers, then the static leases."""
+        context, model = self._context, self._context.model
+        for server in self._servers:
+            with context.reporting(server.record, f"server {server.record.text('name')}", Severity.SERVICE):
+                self._server(server)
+        for record in self._export.entries[LEASES]:
+            what = f"lease {record.text('address')} {record.text('mac-address')}"
+            with context.reporting(record, what, Severity.SERVICE):
+                model.hosts.append(self._host(record))
+        for server in self._servers:
+            self._finish(server)
+        model.subnets += self._subnets
+        model.derive = scopes.derive
+        step = "An export has no dynamic leases. At the switch, run this on the router, and import leases.txt:"
+        model.next_steps[step] = ["/ip dhcp-server lease print terse file=leases", "/ip dhcp-server disable [find]"]
+
+    # --- servers ---
+
+    def _server(self, server: _Server) -> None:
+        if server.record.text("interface")[:1] in ("", "*"):
+            raise ValueError("the server has no interface, so RouterOS does not run it")
+        for each in filter(server.is_named_by, self._export.entries[MATCHERS] + self._export.entries[VENDOR_CLASSES]):
+            with self._context.reporting(each, f"matcher {each.text('name')}", Severity.SERVICE):
+                server.matchers.append((each, condition := _matched(each)))
+                self._context.model.class_names.setdefault(condition, readable(each.text("name")))
+        pools = [(part, clients) for span, clients in self._ranges(server) for part in self._split(span)]
+        # The widest network comes first, so that narrower ones become parts of its subnet.
+        for span, clients in sorted(pools, key=lambda each: self._length_at(each[0][0])):
+            with self._context.reporting(server.record, f"range {span[0]}-{span[1]}", Severity.SERVICE):
+                subnet = self._subnet_at(span[0], [server]) or self._add_subnet(server, span[0])
+                subnet.scopes.append(restrict(self._exceptions(subnet, span[0]), Atom(Test.POOL, len(subnet.pools))))
+                subnet.pools.append(Pool(server.record.location, [span], clients))
+        for own in [] if pools or _relays(server) else server.addresses:
+            if self._options.network_at(own.ip) and not self._subnet_at(own.ip, [server]):
+                self._add_subnet(server, own.ip)
+
+    def _ranges(self, server: _Server) -> Iterator[tuple[Range, Condition]]:
+        """Yield a server's ranges with their clients. Static leases and matchers may name another pool."""
+        ranges, usual = self._export.ranges, self._export.ranges(server.record, "address-pool")
+        leases = {_pool_of(each): each for each in self._pooled_leases if server.is_named_by(each)}
+        special: list[tuple[list[Range], Condition]] = [
+            *((ranges(each, "address"), Atom(Test.TAG, pool)) for pool, each in leases.items()),
+            *((ranges(each, "address-pool"), condition) for each, condition in server.matchers),
+        ]
+        special = [(spans, condition) for spans, condition in special if spans and spans != usual]
+        clients = {span: [negate(any_of(condition for _, condition in special))] for span in usual}
+        for spans, condition in special:
+            for span in spans:
+                clients.setdefault(span, []).append(condition)
+        return ((span, any_of(conditions)) for span, conditions in clients.items())
+
+    def _split(self, span: Range) -> list[Range]:
+        """Cut a range wherever another network begins to apply."""
+        first, last = sorted(map(int, span))
+        edges = {edge for x in self._options.networks for edge in (int(x.addresses[0]), int(x.addresses[-1]) + 1)}
+        cuts = [first, *sorted(edge for edge in edges if first < edge <= last), last + 1]
+        return [(IPv4Address(start), IPv4Address(end - 1)) for start, end in pairwise(cuts)]
+
+    def _length_at(self, address: IPv4Address) -> int:
+        network = self._options.network_at(address)
+        return network.addresses.prefixlen if network else address.max_prefixlen
+
+    def _finish(self, server: _Server) -> None:
+        record = server.record
+        subnets = [subnet for subnet, origin in self._subnets.items() if origin.server is server]
+        if not subnets:
+            cause = "left out, as it has no addresses to lease"
+            self._context.note(record, f"server {record.text('name')}", cause, Severity.OPERATION)
+            return
+        for subnet in subnets if subnets[1:] else ():
+            subnet.shared_network = f"{record.text('name')} {record.location}"
+        if record.is_on("add-arp"):
+            cause = "the router no longer gets ARP entries from leases; an interface with arp=reply-only needs them"
+            self._context.note(record, "add-arp", cause, Severity.SERVICE)
+        if record.text("use-radius") not in ("", "no"):
+            self._context.note(record, "use-radius", "ddhcp does not consult RADIUS", Severity.SERVICE)
+        for key, usual in _USUAL.items():
+            if record.text(key) not in ("", usual):
+                self._context.note(record, f"{key}={record.text(key)}", f"ddhcp behaves as with {key}={usual}")
+        self._note_rest(record)
+
+    def _note_rest(self, record: Record) -> None:
+        for key in filter(record.is_on, _ON_THE_ROUTER):
+            cause = "the router applies this only to its own leases; make it static there, or see hook.command"
+            self._context.note(record, key, cause, Severity.OPERATION)
+        self._context.note_unread(record, _NO_EFFECT)
+
+    # --- subnets ---
+
+    def _subnet_at(self, address: IPv4Address, servers: list[_Server]) -> Subnet | None:
+        return next(
+            (x for x, origin in self._subnets.items() if address in x.network and origin.server in servers), None
+        )
+
+    def _add_subnet(self, server: _Server, address: IPv4Address) -> Subnet:
+        record, network = server.record, self._network_of(server, address)
+        subnet = Subnet(record.location, network, relays=_relays(server))
+        subnet.switches["authoritative"] = record.text("authoritative") != "no"
+        subnet.default_next_server = _own_address(server, address) or IPv4Address(0)
+        subnet.scopes = [self._rules_at(server, address)]
+        self._subnets[subnet] = _Origin(server, address)
+        return subnet
+
+    def _network_of(self, server: _Server, address: IPv4Address) -> IPv4Network:
+        entry = self._options.network_at(address)
+        candidates = [entry.around(address), entry.addresses] if entry else []
+        candidates += (each.network for each in server.addresses if address in each.network)
+        if (network := next(filter(is_servable, candidates), None)) is None:
+            raise ValueError("neither a network of the DHCP server nor an address of its interface gives the subnet")
+        return network
+
+    def _rules_at(self, server: _Server, address: IPv4Address) -> list[Rule]:
+        options, network = self._options, self._options.network_at(address)
+        rules = fixed_lease(self._default_lease_s(server.record))
+        if network:
+            rules += options.of_network(network, address, _own_address(server, address))
+        else:
+            cause = "no entry of /ip dhcp-server network applies here, so clients get no router and no DNS servers"
+            self._context.note(server.record, address, cause)
+        rules += options.of_entry(server.record, network)
+        for matcher, condition in reversed(server.matchers):
+            rules += restrict(options.of_entry(matcher, network), condition)
+        return rules
+
+    def _exceptions(self, subnet: Subnet, address: IPv4Address) -> list[Rule]:
+        """Return the rules that replace the subnet's at an address to which another network applies."""
+        origin = self._subnets[subnet]
+        if self._options.network_at(address) == self._options.network_at(origin.address):
+            return []
+        return [*(Rule(rule.key, None) for rule in subnet.scopes[0]), *self._rules_at(origin.server, address)]
+
+    def _default_lease_s(self, server: Record) -> int:
+        version = self._export.version
+        if version is None and not server.text("lease-time"):
+            cause = "the file names no version, so the lease time is 30 minutes; older versions default to 10"
+            self._context.note(server, f"server {server.text('name')}", cause)
+        return next(seconds for since, seconds in _DEFAULT_LEASES_S if version is None or version >= since)
+
+    # --- static leases ---
+
+    def _host(self, record: Record) -> Host:
+        servers = [each for each in self._servers if each.is_named_by(record)]
+        if not servers:
+            raise ValueError("the lease's server is switched off, or not in the file")
+        host, rules = _identified(record), self._options.of_entry(record, None)
+        if record.is_on("block-access"):
+            rules.append(Rule(DENY, True))
+        if pool := _pool_of(record):
+            host.tags = {pool}
+        elif record.text("address") not in ("", "0.0.0.0"):
+            host.address = IPv4Address(record.text("address"))
+            rules = self._exceptions(self._home(host.address, servers), host.address) + rules
+        if servers != self._servers:
+            host.subnets = [subnet for subnet, origin in self._subnets.items() if origin.server in servers]
+        host.scopes = [rules]
+        self._note_rest(record)
+        return host
+
+    def _home(self, address: IPv4Address, servers: list[_Server]) -> Subnet:
+        """Return the subnet of a static lease, which may be one without a pool."""
+        if subnet := self._subnet_at(address, servers):
+            return subnet
+        if self._subnet_at(address, self._servers):
+            raise ValueError("the address is in the subnet of another server than the lease's")
+        candidates = [each for each in servers if any(address in own.network for own in each.addresses)] or servers
+        if candidates[1:]:
+            raise ValueError("the address is in no server's subnet")
+        return self._add_subnet(candidates[0], address)
+
+
+def _identified(lease: Record) -> Host:
+    host = Host(lease.location, label=readable(lease.text("comment")))
+    host.macs = [mac for mac in map(mac_address, lease.items("mac-address")) if any(mac)]
+    identifier = client_id(lease.text("client-id"))
+    if identifier and identifier[1:] not in host.macs:
+        host.client_ids = [identifier]
+    return host
+
+
+def _pool_of(lease: Record) -> str:
+    """Return the name of the pool that a static lease has in place of an address; "" if it has none."""
+    return "" if is_address(text := lease.text("address")) else text
+
+
+def _relays(server: _Server) -> list[IPv4Address]:
+    return [IPv4Address(each) for each in server.record.items("relay") if each not in ("0.0.0.0", "255.255.255.255")]
+
+
+def _own_address(server: _Server, client: IPv4Address) -> IPv4Address | None:
+    nearest = sorted(server.addresses, key=lambda each: client not in each.network)
+    return nearest[0].ip if nearest else None
+
+
+def _matched(matcher: Record) -> Condition:
+    if matcher.has("vid"):
+        return Atom(Test.EQUALS, VENDOR_CLASS, octets(matcher.text("vid")))
+    text = matcher.text("value")
+    test = Test.CONTAINS if matcher.text("matching-type") == "substring" else Test.EQUALS
+    return Atom(test, code_of(matcher.text("code")), hexadecimal(text) if text.startswith("0x") else octets(text))

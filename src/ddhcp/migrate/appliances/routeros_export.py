@@ -1,0 +1,110 @@
+"""The entries of a RouterOS export that concern DHCP. The other menus, which hold passwords, are not kept."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections import defaultdict
+from ipaddress import IPv4Interface
+
+from ..model import PROGRESS_LINES, Range
+from ..report import Location, Severity
+from .context import STAYS_IPV6, SWITCHED_OFF, Context
+from .record import Record
+from .routeros_syntax import Command, parse
+from .values import address_range
+
+SERVERS, NETWORKS, LEASES = "ip dhcp-server", "ip dhcp-server network", "ip dhcp-server lease"
+OPTIONS, OPTION_SETS = "ip dhcp-server option", "ip dhcp-server option sets"
+MATCHERS, VENDOR_CLASSES = "ip dhcp-server matcher", "ip dhcp-server vendor-class-id"
+DNS, NTP = "ip dns", "system ntp client"
+_POOLS, _ADDRESSES = "ip pool", "ip address"
+_LISTS = (SERVERS, NETWORKS, LEASES, OPTIONS, OPTION_SETS, MATCHERS, VENDOR_CLASSES, _POOLS, _ADDRESSES)
+_STAYING = {
+    "ipv6 dhcp-server": STAYS_IPV6,
+    "ip dhcp-relay": "the router relays these clients to another server; import that server's files",
+    "ip dhcp-server alert": "the router reports ddhcp as a rogue server unless valid-server lists its MAC address",
+}
+_VERSION = re.compile(r"^[ \t]*#.{0,60} by RouterOS (\d{1,3})\.(\d{1,3})", re.MULTILINE)
+_FIRST_ENABLING_SERVERS = (7, 0)  # before, a server is off unless it has disabled=no
+
+
+class Export:
+    """The enabled entries of each menu. ``version``: that of RouterOS, if the export has its first line."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self.version: tuple[int, int] | None = None
+        self.entries: dict[str, list[Record]] = defaultdict(list)
+        self.settings = {menu: Record(menu, Location("")) for menu in (DNS, NTP)}
+        self._named: dict[tuple[str, str], Record] = {}
+
+    def read(self, text: str, name: str) -> None:
+        """Read an export of the router, or of some of its menus. Raises :class:`ImportFailed`."""
+        if found := _VERSION.search(text):
+            self.version = int(found[1]), int(found[2])
+        for count, command in enumerate(parse(text, name)):
+            if count % PROGRESS_LINES == 0:
+                self._context.model.progress(f"{name}: line {command.properties.location.line}")
+            self._command(command)
+
+    def _command(self, command: Command) -> None:
+        menu, record = command.menu, command.properties
+        if menu in self.settings:
+            self.settings[menu].children += record.children
+        elif menu in _STAYING:
+            if command.verb == "add" and not record.is_on("disabled"):
+                self._context.note(record, f"/{menu}", _STAYING[menu], Severity.OPERATION)
+        elif menu in _LISTS and command.verb == "add":
+            self._add(command)
+        elif self._may_change_dhcp(command):
+            cause = 'only "add" commands are imported; pass the output of /export, with its lines unchanged'
+            self._context.note(record, f"a command in /{' '.join(menu.split()[:2])}", cause, Severity.SERVICE)
+
+    def _may_change_dhcp(self, command: Command) -> bool:
+        if command.verb in ("print", "export") or command.menu == "ip dhcp-server config":
+            return False
+        if command.verb == "remove" and not self.entries[command.menu]:  # scripts begin by clearing the router
+            return False
+        return command.menu.startswith((SERVERS, _POOLS))
+
+    def _add(self, command: Command) -> None:
+        menu, record = command.menu, command.properties
+        what = f"/{menu} {record.text('name') or record.text('address')}"
+        is_off_by_default = menu == SERVERS and self.version is not None and self.version < _FIRST_ENABLING_SERVERS
+        if record.is_on("disabled") or (is_off_by_default and not record.has("disabled")):
+            if menu != _ADDRESSES:
+                self._context.note(record, what, SWITCHED_OFF, Severity.OPERATION)
+            return
+        if command.is_nested and menu != _ADDRESSES:
+            cause = "imported without the script's condition or loop; pass the output of /export"
+            self._context.note(record, what, cause, Severity.SERVICE)
+        self.entries[menu].append(record)
+        self._named.setdefault((menu, record.text("name")), record)
+
+    def named(self, menu: str, name: str) -> Record:
+        """Return the entry that another one refers to. Raises ValueError."""
+        if (menu, name) not in self._named:
+            raise ValueError(f"/{menu} has no entry of this name; export the whole router")
+        return self._named[menu, name]
+
+    def addresses(self, interface: str) -> list[IPv4Interface]:
+        """Return the router's addresses on an interface."""
+        found = []
+        for each in self.entries[_ADDRESSES]:
+            if each.text("interface") == interface:
+                with contextlib.suppress(ValueError):  # what depends on the address is reported
+                    found.append(IPv4Interface("/".join(filter(None, map(each.text, ("address", "netmask"))))))
+        return found
+
+    def ranges(self, user: Record, key: str) -> list[Range]:
+        """Return the ranges of the pool that a property names, and of the pools that follow it."""
+        name, found, seen = user.text(key), list[Range](), {"", "none", "static-only"}
+        while name not in seen:
+            seen.add(name)
+            with self._context.reporting(user, f"pool {name}", Severity.SERVICE):
+                pool = self.named(_POOLS, name)
+                found += map(address_range, pool.items("ranges") or pool.items("range"))
+                name = pool.text("next-pool")
+                self._context.note_unread(pool, "comment")
+        return found

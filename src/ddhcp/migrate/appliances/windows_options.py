@@ -1,0 +1,176 @@
+"""The classes, option values and policy conditions of a Windows DHCP server."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address
+
+from ...dhcp import Kind
+from ..conditions import (
+    ALWAYS,
+    CIRCUIT_ID,
+    REMOTE_ID,
+    UNSUPPORTED,
+    Atom,
+    Condition,
+    Test,
+    all_of,
+    any_of,
+    negate,
+    suboption_field,
+)
+from ..isc import scopes
+from ..options import (
+    BOOT_FILE_NAME,
+    CLIENT_ID,
+    LEASE_TIME,
+    RAW,
+    RELAY_AGENT,
+    TFTP_SERVER_NAME,
+    USER_CLASS,
+    VENDOR_CLASS,
+    VENDOR_SPECIFIC,
+    encode,
+    encode_typed,
+    kind_of,
+    option_rule,
+)
+from ..report import Severity
+from ..rules import BOOT_FILE, NEXT_SERVER, UNSET, Parameters, Rule, encapsulate, first_set, restrict
+from .context import Context
+from .record import Record
+from .values import MAC_BYTES, hexadecimal, mac_prefix, number, option_rules
+
+_DNS_SETTINGS = 81  # Windows keeps the switches of its DNS updates in this option
+_VENDOR_SPACE = "vendor"
+_ALL_WINDOWS = b"MSFT"  # the class "Microsoft Options", for every version
+_TYPES = {
+    "byte": "uint8",
+    "word": "uint16",
+    "dword": "uint32",
+    "ipv4address": "ipv4-address",
+    "ipv6address": "ipv6-address",
+}
+_CLASSES = {"VendorClass": VENDOR_CLASS, "UserClass": USER_CLASS}
+_FIELDS: dict[str, int | str] = {
+    **_CLASSES,
+    "ClientId": CLIENT_ID,
+    "RelayAgent": RELAY_AGENT,
+    "CircuitId": CIRCUIT_ID,
+    "RemoteId": REMOTE_ID,
+    "SubscriberId": suboption_field(RELAY_AGENT, 6),
+}
+# By whether a value has a wildcard at its start, and at its end.
+_TESTS = {
+    (False, False): Test.EQUALS,
+    (False, True): Test.STARTS,
+    (True, False): Test.ENDS,
+    (True, True): Test.CONTAINS,
+}
+
+
+class WindowsOptions:
+    """Reads option values and conditions by the definitions and classes in the element ``IPv4``."""
+
+    def __init__(self, context: Context, server: Record) -> None:
+        self._context = context
+        self._classes = {each.text("Name"): each.text("Data") for each in server.entries("Classes/Class")}
+        self._types = {_key(x): x.text("Type").lower() for x in server.entries("OptionDefinitions/OptionDefinition")}
+
+    def rules(self, holder: Record) -> list[Rule]:
+        """Return the rules for the options of a server, scope, policy or reservation."""
+        rules: list[Rule] = []
+        for each in sorted(holder.entries("OptionValues/OptionValue"), key=lambda x: bool(x.text("UserClass"))):
+            with self._context.reporting(each, f"option {each.text('OptionId')}"):
+                condition = all_of(*(self._member(code, each.text(key)) for key, code in _CLASSES.items()))
+                rules += restrict(self._option(each), condition)
+        return rules
+
+    def _member(self, code: int, name: str) -> Condition:
+        if not name:
+            return ALWAYS
+        data = self._class_data(name)
+        condition = Atom(Test.STARTS if data == _ALL_WINDOWS else Test.EQUALS, code, data)
+        self._context.model.class_names.setdefault(condition, name)
+        return condition
+
+    def _class_data(self, name: str) -> bytes:
+        if not (text := self._classes.get(name)):
+            raise ValueError("the export does not define the class")
+        return hexadecimal(text) if text.startswith("0x") else text.encode()
+
+    def _option(self, record: Record) -> list[Rule]:
+        code = number(record.text("OptionId"))
+        if record.text("VendorClass"):
+            return [option_rule(code, self._value(record, 0), _VENDOR_SPACE)]
+        if code == _DNS_SETTINGS:
+            return []
+        data = self._value(record, code)
+        rules = option_rules(code, data)
+        # Windows repeats options 66 and 67 in the header fields that boot ROMs read.
+        if code == BOOT_FILE_NAME:
+            rules.append(Rule(BOOT_FILE, data or None))
+        elif code == TFTP_SERVER_NAME:
+            servers = self._context.addresses(record, [each for each in record.items("Value") if "/" not in each])
+            rules.append(Rule(NEXT_SERVER, servers[0] if servers else IPv4Address(0)))
+        elif code == VENDOR_CLASS and data == b"PXEClient":
+            cause = "this sends boot ROMs to WDS on the DHCP server itself; remove the option, and let WDS use port 67"
+            self._context.note(record, "option 60", cause)
+        return rules
+
+    def _value(self, record: Record, code: int) -> bytes:
+        """Encode an option's value. ``code`` gives the type if the export has no definition; 0 is a vendor's option."""
+        values = [each.value for each in record.all("Value") if each.value]
+        kind = self._types.get(_key(record), "dword" if code == LEASE_TIME else "")
+        if kind == "string" and kind_of(code) is not Kind.DOMAINS:
+            return "\0".join(values).encode()
+        if kind in _TYPES:
+            return b"".join(encode_typed(_TYPES[kind], each) for each in values)
+        if kind == "dworddword":
+            return b"".join(int(each, 0).to_bytes(8) for each in values)
+        if kind in ("binarydata", "encapsulateddata"):
+            return b"".join(encode_typed("uint8", each) if each.isdecimal() else hexadecimal(each) for each in values)
+        if kind_of(code) in RAW:
+            raise ValueError("the export does not define the option's type")
+        return encode(code, values)
+
+    def condition(self, policy: Record) -> Condition:
+        """Return which clients a policy applies to. Each criterion is EQ or NE and its values, perhaps repeated."""
+        groups: list[tuple[str, list[Condition]]] = []
+        for key in (*_FIELDS, "MacAddress", "Fqdn"):
+            for at, each in enumerate(x for x in policy.all(key) if x.value):
+                if each.value.upper() in ("EQ", "NE"):
+                    groups.append((each.value.upper(), []))
+                elif at:
+                    groups[-1][1].append(self._test(each))
+                else:
+                    groups.append(("EQ", [self._test(each)]))
+        parts = [negate(any_of(tests)) if operator == "NE" else any_of(tests) for operator, tests in groups]
+        condition = all_of(*parts) if policy.text("Condition").upper() == "AND" else any_of(parts)
+        self._context.model.class_names.setdefault(condition, policy.text("Name"))
+        return condition
+
+    def _test(self, criterion: Record) -> Condition:
+        key, text = criterion.name, criterion.value
+        test = _TESTS[text.startswith("*"), text.endswith("*")]
+        with self._context.reporting(criterion, f"policy condition {key} {text}", Severity.SERVICE):
+            if key == "MacAddress" and not text.startswith("*"):
+                return mac_prefix(text)
+            if key not in _FIELDS:
+                raise ValueError("ddhcp cannot test this")
+            data = self._class_data(text.strip("*")) if key in _CLASSES else hexadecimal(text.strip("*-"))
+            if key == "ClientId" and test in (Test.EQUALS, Test.STARTS):  # it may lack its type byte
+                by_mac = [mac_prefix(text)] if len(data) <= MAC_BYTES else []
+                return any_of((Atom(test, CLIENT_ID, data), Atom(test, CLIENT_ID, data, 1), *by_mac))
+            return Atom(test, _FIELDS[key], data)
+        return UNSUPPORTED
+
+
+def _key(option: Record) -> tuple[str, str]:
+    return option.text("VendorClass"), option.text("OptionId")
+
+
+def derive(parameters: Parameters) -> None:
+    """Pack the options of the client's vendor class into option 43, and compute the lease times."""
+    vendor = encapsulate(parameters, _VENDOR_SPACE)
+    parameters[VENDOR_SPECIFIC] = first_set(vendor, parameters.get(VENDOR_SPECIFIC, UNSET))
+    scopes.derive(parameters)
