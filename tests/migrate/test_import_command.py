@@ -285,3 +285,17 @@ def test_changing_the_store_owner_does_not_follow_symlinks(tmp_path: Path) -> No
     assert command.main(["dnsmasq.conf", "leases", "--store", "state/leases.sqlite"]) == 0
     assert Path("state/leases.sqlite").stat().st_uid == 1234
     assert Path("dnsmasq.conf").stat().st_uid == 0
+
+
+def test_each_client_interface_is_kept() -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    assert run("-c", "eth0", "-c", "eth1", "-c", "eth0", "dnsmasq.conf") == 0
+    assert tomllib.loads(Path("ddhcp.toml").read_text())["client-interfaces"] == ["eth0", "eth1"]
+
+
+def test_a_subnet_with_only_options_keeps_them_for_static_devices() -> None:
+    bodies = ("option ntp-servers 10.0.0.123;", "range 10.0.1.9 10.0.1.99;")
+    Path("old").write_text("".join(f"subnet 10.0.{n}.0 netmask 255.255.255.0 {{{x}}}\n" for n, x in enumerate(bodies)))
+    assert run("old") == 0
+    subnet = tomllib.loads(Path("ddhcp.toml").read_text())["subnet"][0]
+    assert (subnet["reservations-only"], subnet["options"]) == (True, {"ntp-servers": ["10.0.0.123"]})

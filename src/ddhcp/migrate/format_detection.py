@@ -33,12 +33,13 @@ class Format(enum.Enum):
 
 _COMMENTS = re.compile(r"(?:\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)*", re.DOTALL)
 _LINES = re.MULTILINE | re.ASCII
+_UCI_BODY = r"(?=(?:\s|#.*)*+(?:(?:option|list|config)\s|\Z))"
 _SIGNATURES = (
     (
         Format.ISC_LEASES,
         re.compile(r"^(lease\s+[0-9.]+\s*\{|(authoring-byte-order|ia-na|ia-ta|ia-pd)\s|server-duid\s+\")", _LINES),
     ),
-    (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$", _LINES)),
+    (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$" + _UCI_BODY, _LINES)),
     (Format.PIHOLE, re.compile(r"^\s*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
     (Format.ISC_DEFAULTS, re.compile(r"^\s*INTERFACES(v4|v6)?=", _LINES)),
     (Format.DNSMASQ_DEFAULTS, re.compile(r"^\s*(CONFIG_DIR|DNSMASQ_(OPTS|EXCEPT|INTERFACE))=", _LINES)),
@@ -54,9 +55,10 @@ _SIGNATURES = (
 _DNSMASQ_LINE = re.compile(r"(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?", re.ASCII)
 _DNSMASQ_SERVICE = re.compile(r"^[ \t]*(--)?dhcp-(range|host|option)[ \t]*=", _LINES)
 _XML_ROOT = re.compile(r"^<(pfsense|opnsense|DHCPServer)[\s>]", _LINES)
-_ROUTEROS = re.compile(r"^(\[.{1,80}>)?[ \t]*(/ ?ip[ /](dhcp-server|pool|address)\b|#.{0,60} by RouterOS \d)", _LINES)
+_ROUTEROS = re.compile(r"^(\[.{1,80}>)?[ \t]*/ ?ip[ /](dhcp-server|pool|address)\b(?!.*\bprint\b)", _LINES)
+_ROUTEROS_TITLE = re.compile(r"^#.{0,60} by RouterOS \d", _LINES)  # also of printed tables
 _ROUTEROS_LEASE = re.compile(r"^ {0,4}\d+ [ A-Z]*+(;;;.*\n *|comment=.* )?address=\S+ +mac-address=", _LINES)
-_BY_HAND = "write the subnets by hand (ddhcp --example), and load the hosts with ddhcpctl reserve --import"
+_BY_HAND = "write the subnets by hand, and load the hosts with ddhcpctl reserve --import"
 # Files that the import cannot read, each with what it is and the way forward. The first match wins.
 _UNREADABLE = {
     r"^-+ BEGIN config\.xml -+": "an encrypted backup of pfSense or OPNsense; download one without encryption",
@@ -64,7 +66,7 @@ _UNREADABLE = {
         "a table of RouterOS; pass the output of /export, and of /ip dhcp-server lease print terse"
     ),
     r"^/\* === vyatta-config-version:.*ubnt": (
-        "a configuration of EdgeOS; pass the router's /opt/vyatta/etc/dhcpd.conf, or with use-dnsmasq its /etc/dnsmasq.d"
+        "a configuration of EdgeOS; pass its /opt/vyatta/etc/dhcpd.conf, or with use-dnsmasq its /etc/dnsmasq.d"
     ),
     r"^[ \t]*(set service dhcp(v6)?-server |shared-network-name \S+ \{|/[/*][ =]*(vyos|vyatta)-config-version)": (
         "a configuration of VyOS or EdgeOS; pass the file that the router generates: /run/kea/kea-dhcp4.conf, "
@@ -73,7 +75,7 @@ _UNREADABLE = {
     r"^(\S+\(config\)#)?[ \t]*(ip dhcp (pool|excluded-address) |interface (Gigabit|Fast)Ethernet ?\d)": (
         f"a configuration of Cisco IOS, which is not imported; {_BY_HAND}"
     ),
-    r"^(schema_version: \d| +(gateway_ip|upstream_dns):)|\A\s*\{\s*(\"version\": ?1,\s*)?\"leases\":\s*\[\s*\{\s*\"expires": (
+    r"^(schema_version: \d| +(gateway_ip|upstream_dns):)|\"leases\":\s*\[\s*\{\s*\"expires": (
         f"a file of AdGuard Home, which is not imported; {_BY_HAND}"
     ),
     r"^config system (global|dhcp server)$": f"a configuration of FortiOS, which is not imported; {_BY_HAND}",
@@ -118,12 +120,14 @@ def _appliance(text: str, after_comments: str, name: str) -> Format | None:
     """Recognise the files of appliances. They come first, as they may quote lines of the other formats."""
     if (after_comments.startswith("<") and not after_comments.startswith("<?include")) or _XML_ROOT.search(text):
         return Format.XML
+    if _ROUTEROS.search(text):
+        return Format.ROUTEROS
     if _ROUTEROS_LEASE.search(text):
         return Format.ROUTEROS_LEASES
     for sign, what in _UNREADABLE.items():
         if re.search(sign, text, _LINES):
             raise ImportFailed(f"{name} is {what}")
-    return Format.ROUTEROS if _ROUTEROS.search(text) else None
+    return Format.ROUTEROS if _ROUTEROS_TITLE.search(text) else None
 
 
 def _is_dnsmasq(text: str) -> bool:

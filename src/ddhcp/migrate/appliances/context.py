@@ -69,4 +69,4 @@ class Context:
         attached = {each.link for each in subnets if self.host_network.interface_in(each.network)}
         if remote := [str(each.network) for each in subnets if each.link not in attached]:
             step = "This machine has no address in these subnets. Give it one, or point their DHCP relay at it:"
-            self.model.next_steps[step] = remote
+            self.model.next_steps[step] = list(dict.fromkeys(remote))

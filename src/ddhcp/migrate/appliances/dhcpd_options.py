@@ -112,7 +112,7 @@ class DhcpdOptions:
             return rules + self._custom_json(record)
         rules += self._lease_times(record) + self._texts(record, {"rootpath": _ROOT_PATH})
         if file := record.text("filename"):
-            rules.append(Rule(BOOT_FILE, file.encode()))
+            rules.append(Rule(BOOT_FILE, dhcpd_string(file)))
         if self._firewall.is_opnsense:
             self._note_unused(record, "numberoptions", "nextserver")
             return rules

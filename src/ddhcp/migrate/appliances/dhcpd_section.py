@@ -46,7 +46,7 @@ class DhcpdSection:
         """Read the section."""
         context, common, subnets = self._context, self._options.of_server(), dict[Subnet, Record]()
         for record in self._interfaces:
-            if self._is_enabled(record):
+            if is_set(record, "enable"):
                 with context.reporting(record, f"DHCP on {record.name}", Severity.SERVICE):
                     subnets[self._subnet(record, common)] = record
             elif record.text("range/from") or record.entries("staticmap"):
@@ -64,11 +64,10 @@ class DhcpdSection:
         context.model.subnets += subnets
         context.model.hosts += self._homes
 
-    def _is_enabled(self, record: Record) -> bool:
-        return is_set(record, "enable") and (self._firewall.is_partial or record.name in self._firewall.interfaces)
-
     def _subnet(self, record: Record, common: list[Rule]) -> Subnet:
-        network, implied = self._guess_link(record) if self._firewall.is_partial else self._link(record)
+        if not self._firewall.can_serve(record.name):
+            raise ValueError("the firewall does not serve an interface that is off, or has no static IPv4 address")
+        network, implied = self._link(record) if record.name in self._firewall.addresses else self._guess_link(record)
         first = self._interfaces[0]  # pfSense keeps the settings of the whole server there
         if is_set(first, "alwaysbroadcast") and not self._is_kea:
             implied.append(Rule(BROADCAST, True))
@@ -82,9 +81,7 @@ class DhcpdSection:
 
     def _link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """Return an interface's network, and the router and DNS servers that the firewall implies there."""
-        firewall, own = self._firewall, self._firewall.addresses.get(record.name)
-        if own is None:
-            raise ValueError("the interface has no valid static IPv4 address")
+        firewall, own = self._firewall, self._firewall.addresses[record.name]
         resolvers = firewall.resolvers(own.ip)
         if resolvers != [own.ip] and firewall.is_opnsense and not record.items("dnsserver"):
             cause = "the firewall's own resolvers are off; if a plugin answers DNS there, set the option dns-servers"
@@ -105,8 +102,8 @@ class DhcpdSection:
             length = min(_USUAL_PREFIX, 32 - (int(first) ^ int(last)).bit_length())
             network = IPv4Network((first, length), strict=False)
         cause = (
-            "the backup lacks the interfaces, so the subnet mask is a guess, and the default router, DNS servers and "
-            'domain are missing; import a backup of the area "All"'
+            "the file lacks the interface's address, so the subnet mask is a guess, and the default router, DNS "
+            'servers and domain may be missing; import an unchanged backup of the area "All"'
         )
         self._context.note(record, network, cause, Severity.SERVICE)
         return network, []

@@ -28,13 +28,14 @@ class Firewall:
     def __init__(self, root: Record) -> None:
         self.root = root
         self.is_opnsense = root.name == "opnsense"
-        self.is_partial = not root.entries("interfaces")
         self.domain = root.text("system/domain")
         self.backend = Backend.PFSENSE_KEA if root.text("dhcpbackend") == "kea" else Backend.PFSENSE_ISC
         if self.is_opnsense:
             self.backend = Backend.OPNSENSE_ISC
         self.has_base64_options = not (self.is_opnsense or self._is_before(_FIRST_WITH_BASE64))
-        self.interfaces = {each.name: each for each in root.one("interfaces").children if self._is_up(each)}
+        declared = root.one("interfaces").children
+        enabled = list(filter(self._is_up, declared)) or declared  # only a shortened file has none enabled
+        self.interfaces = {each.name: each for each in enabled}
         self.addresses: dict[str, IPv4Interface] = {}
         for name, each in self.interfaces.items():
             with contextlib.suppress(ValueError):  # the reader of a range on this interface reports it
@@ -48,6 +49,12 @@ class Firewall:
 
     def _is_up(self, interface: Record) -> bool:
         return is_set(interface, "enable") or (interface.name in ("lan", "wan") and self._is_before(_FIRST_WITH_ENABLE))
+
+    def can_serve(self, name: str) -> bool:
+        """Return whether an interface is up and has a static address, or the backup lacks the interfaces."""
+        if not self.interfaces:
+            return True
+        return name in self.interfaces and self.interfaces[name].text("ipaddr") not in ("", "none", *_DYNAMIC)
 
     def is_router(self) -> bool:
         """Return whether the firewall names itself as the router. pfSense does so only if it has an IPv4 gateway."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 
-from ..conditions import ALWAYS, Atom, Test
+from ..conditions import ALWAYS, Test
 from ..kea.options import octets
 from ..model import Host, Pool, Subnet
 from ..options import DOMAIN_NAME, RAW, code_of, encode, encode_typed, kind_of, option_rule
@@ -13,7 +13,7 @@ from ..rules import NEXT_SERVER, AlwaysSend, Rule, restrict
 from .context import DYNAMIC_DNS, SWITCHED_OFF, Context
 from .firewall import Firewall
 from .record import Record
-from .values import address_range, fixed_lease, hexadecimal, mac_address, number, option_rules
+from .values import address_range, comparison, fixed_lease, hexadecimal, mac_address, number, option_rules
 
 _DEFAULT_LEASE = "4000"
 _NO_EFFECT = (
@@ -109,7 +109,7 @@ def _custom_option(record: Record) -> list[Rule]:
     """Read an option that Kea's flex-option hook adds, whether or not the client requests it."""
     code, condition = number(record.text("code")), ALWAYS
     if record.is_on("match_code"):
-        condition = Atom(Test.EQUALS, code_of(record.text("match_code")), _value(record, "match_"))
+        condition = comparison(Test.EQUALS, code_of(record.text("match_code")), _value(record, "match_"))
     return restrict([*option_rules(code, _value(record, "")), Rule(AlwaysSend(code), True)], condition)
 
 

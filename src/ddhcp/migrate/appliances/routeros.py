@@ -6,6 +6,7 @@ They take precedence in the order static lease, matcher, server, network.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
@@ -23,9 +24,16 @@ from .record import Record
 from .routeros_export import LEASES, MATCHERS, SERVERS, VENDOR_CLASSES, Export
 from .routeros_options import RouterOptions
 from .routeros_syntax import client_id, octets, readable
-from .values import fixed_lease, hexadecimal, mac_address
+from .values import comparison, fixed_lease, hexadecimal, mac_address
 
-_DEFAULT_LEASES_S = (((7, 9), 1800), ((6, 15), 600), ((0, 0), 259200))  # since each version
+# From each version on: the default lease time, and whether the manual or an export confirms it for that version.
+_DEFAULT_LEASES = {
+    (7, 12): (1800, True),
+    (7, 9): (1800, False),
+    (7, 0): (600, False),
+    (6, 43): (600, True),
+    (0, 0): (600, False),
+}
 _NO_EFFECT = (
     "comment|conflict-detection|allow-dual-stack-queue|insert-queue-before|parent-queue|queue-type|bootp-lease-time"
     "|use-framed-as-classless|src-address|server-address"
@@ -60,6 +68,7 @@ class RouterOs:
         self._options = RouterOptions(context, export)
         self._servers = [_Server(each, export.addresses(each.text("interface"))) for each in export.entries[SERVERS]]
         self._pooled_leases = [each for each in export.entries[LEASES] if _pool_of(each)]
+        self._leases_by_mac = Counter(map(_device, export.entries[LEASES]))
         self._subnets: dict[Subnet, _Origin] = {}
 
     def read(self) -> None:
@@ -196,10 +205,11 @@ class RouterOs:
 
     def _default_lease_s(self, server: Record) -> int:
         version = self._export.version
-        if version is None and not server.text("lease-time"):
-            cause = "the file names no version, so the lease time is 30 minutes; older versions default to 10"
+        seconds, is_certain = next(x for since, x in _DEFAULT_LEASES.items() if version is None or version >= since)
+        if not (version and is_certain) and not server.text("lease-time"):
+            cause = f"the default lease time depends on the version, and is taken as {seconds // 60} minutes; check it"
             self._context.note(server, f"server {server.text('name')}", cause)
-        return next(seconds for since, seconds in _DEFAULT_LEASES_S if version is None or version >= since)
+        return seconds
 
     # --- static leases ---
 
@@ -208,6 +218,8 @@ class RouterOs:
         if not servers:
             raise ValueError("the lease's server is switched off, or not in the file")
         host, rules = _identified(record), self._options.of_entry(record, None)
+        if host.client_ids and self._leases_by_mac[_device(record)] > 1:
+            host.macs = []  # only the client identifier tells this device's leases apart
         if record.is_on("block-access"):
             rules.append(Rule(DENY, True))
         if pool := _pool_of(record):
@@ -242,6 +254,10 @@ def _identified(lease: Record) -> Host:
     return host
 
 
+def _device(lease: Record) -> tuple[str, str]:
+    return lease.text("server"), lease.text("mac-address").lower()
+
+
 def _pool_of(lease: Record) -> str:
     """Return the name of the pool that a static lease has in place of an address; "" if it has none."""
     return "" if is_address(text := lease.text("address")) else text
@@ -258,7 +274,7 @@ def _own_address(server: _Server, client: IPv4Address) -> IPv4Address | None:
 
 def _matched(matcher: Record) -> Condition:
     if matcher.has("vid"):
-        return Atom(Test.EQUALS, VENDOR_CLASS, octets(matcher.text("vid")))
+        return comparison(Test.EQUALS, VENDOR_CLASS, octets(matcher.text("vid")))
     text = matcher.text("value")
     test = Test.CONTAINS if matcher.text("matching-type") == "substring" else Test.EQUALS
-    return Atom(test, code_of(matcher.text("code")), hexadecimal(text) if text.startswith("0x") else octets(text))
+    return comparison(test, code_of(matcher.text("code")), hexadecimal(text) if text.startswith("0x") else octets(text))

@@ -13,6 +13,7 @@ from ..rules import INFINITE_S, Rule
 
 NETBIOS_SERVERS, NETBIOS_NODE_TYPE, NTP_SERVERS, WPAD = 44, 46, 42, 252
 MAC_BYTES = 6
+_MAX_MATCHED = 255
 
 
 def number(text: str) -> int:
@@ -42,6 +43,13 @@ def mac_prefix(text: str) -> Condition:
     if len(prefix) > MAC_BYTES:
         raise ValueError("the MAC address is too long")
     return Atom(Test.STARTS, MAC, prefix)
+
+
+def comparison(test: Test, field: int | str, data: bytes) -> Condition:
+    """Return the condition that a field of the request matches a value."""
+    if not 0 < len(data) <= _MAX_MATCHED:
+        raise ValueError(f"a value to match has 1 to {_MAX_MATCHED} bytes")
+    return Atom(test, field, data)
 
 
 def address_range(text: str) -> Range:

@@ -38,7 +38,7 @@ from ..report import Severity
 from ..rules import BOOT_FILE, NEXT_SERVER, UNSET, Parameters, Rule, encapsulate, first_set, restrict
 from .context import Context
 from .record import Record
-from .values import MAC_BYTES, hexadecimal, mac_prefix, number, option_rules
+from .values import MAC_BYTES, comparison, hexadecimal, mac_prefix, number, option_rules
 
 _DNS_SETTINGS = 81  # Windows keeps the switches of its DNS updates in this option
 _VENDOR_SPACE = "vendor"
@@ -89,7 +89,7 @@ class WindowsOptions:
         if not name:
             return ALWAYS
         data = self._class_data(name)
-        condition = Atom(Test.STARTS if data == _ALL_WINDOWS else Test.EQUALS, code, data)
+        condition = comparison(Test.STARTS if data == _ALL_WINDOWS else Test.EQUALS, code, data)
         self._context.model.class_names.setdefault(condition, name)
         return condition
 
@@ -161,7 +161,7 @@ class WindowsOptions:
             if key == "ClientId" and test in (Test.EQUALS, Test.STARTS):  # it may lack its type byte
                 by_mac = [mac_prefix(text)] if len(data) <= MAC_BYTES else []
                 return any_of((Atom(test, CLIENT_ID, data), Atom(test, CLIENT_ID, data, 1), *by_mac))
-            return Atom(test, _FIELDS[key], data)
+            return comparison(test, _FIELDS[key], data)
         return UNSUPPORTED
 
 
