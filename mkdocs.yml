@@ -46,6 +46,7 @@ nav:
       - how-to/ipv6.md
       - how-to/openwrt.md
       - how-to/change-over.md
+      - how-to/appliances.md
       - how-to/classic-swarm.md
       - how-to/sizing.md
   - Operation:
