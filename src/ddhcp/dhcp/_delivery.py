@@ -60,6 +60,7 @@ def delivery(
     if always_broadcast or not your_address or (request.flags & c.FLAG_BROADCAST and not never_broadcast):
         return _BROADCAST
     mac = request.chaddr[: c.ETHERNET_ADDRESS_SIZE]
-    if request.hlen != len(mac) or request.htype != c.HTYPE_ETHERNET or mac[0] & 1 or mac == _NO_MAC:
+    is_mac = request.hlen == len(mac) and request.htype in (c.HTYPE_ETHERNET, c.HTYPE_IEEE802)
+    if not is_mac or mac[0] & 1 or mac == _NO_MAC:
         return _BROADCAST  # the hardware address is missing or multicast
     return Delivery(your_address, c.CLIENT_PORT, mac)
