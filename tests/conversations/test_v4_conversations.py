@@ -12,8 +12,9 @@ import pytest
 
 from conversations.comparison import Outcome, agreed, differences, seeds
 from conversations.v4.deliberate import DELIBERATE
+from conversations.v4.identities import RESERVED_BY, changing_identities
 from conversations.v4.player import play
-from conversations.v4.script import STEPS, Device, Script, Step, draw
+from conversations.v4.script import Device, Script, Step, draw
 from conversations.v4.servers import LAB_ADDRESSES, REFERENCES, Ddhcp, real_server
 from conversations.v4.site import Site, Subnet
 from support.server_lab import ServerLab
@@ -29,13 +30,24 @@ def lab(isolated: None) -> Iterator[ServerLab]:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(default=8))
 def test_ddhcp_does_what_the_other_servers_agree_on(lab: ServerLab, tmp_path: Path, seed: int) -> None:
-    script, references = draw(seed), []
+    compare(draw(seed), lab, tmp_path, seed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", seeds(default=1))
+@pytest.mark.parametrize("reserved_by", RESERVED_BY)
+def test_changing_identities(lab: ServerLab, tmp_path: Path, reserved_by: str, seed: int) -> None:
+    compare(changing_identities(reserved_by, seed), lab, tmp_path, seed)
+
+
+def compare(script: Script, lab: ServerLab, tmp_path: Path, seed: int) -> None:
+    references = []
     for name in REFERENCES:
         with real_server(lab, name, tmp_path / name) as server:
             references.append(play(script, server))
     for count in (1, 2):
         ours = play(script, Ddhcp(count, seed))
-        assert len({number for number, _, _ in agreed(references, ours)}) > STEPS / 4, "too little was compared"
+        assert len({number for number, _, _ in agreed(references, ours)}) > len(ours) / 4, "too little was compared"
         found = differences(references, ours, DELIBERATE)
         assert not found, "\n".join((f"with {count} server(s):", *map(str, found)))
 

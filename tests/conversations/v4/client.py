@@ -24,6 +24,7 @@ class Client:
         self.device, self._number = device, number
         self.mac = bytes.fromhex(device.mac.replace(":", ""))
         self.network, self.identifier = device.network, device.identifier
+        self.chaddr, self.hardware_type = self.mac, 1  # as servers see them
         self.address = self.server = 0
         self.is_up = False
         self.xid = number << 16
@@ -40,15 +41,17 @@ class Client:
         is_relayed = self.network in RELAYED or self.has("relayed on the server's link")
         return address(self.network, ROUTER) if is_relayed else 0
 
-    def _options(self, kind: int) -> dict[int, bytes]:
-        name = b"host%d" % self._number
-        identifier = {
+    @property
+    def client_id(self) -> bytes:
+        return {
             "none": b"",
             "MAC": b"\1" + self.mac,
             "DUID": b"\xff" + self._number.to_bytes(4) + b"\0\3\0\1" + self.mac,
-            "text": b"\0" + name,
+            "text": b"\0host%d" % self._number,
         }[self.identifier]
-        options = {61: identifier}
+
+    def _options(self, kind: int) -> dict[int, bytes]:
+        name, options = b"host%d" % self._number, {61: self.client_id}
         if kind not in (c.RELEASE, c.DECLINE):
             options |= {55: b"" if self.has("no parameter list") else REQUESTED, 60: self.device.vendor.encode()}
             extra = _EXTRA_OPTIONS | {
@@ -77,7 +80,8 @@ class Client:
             hops=int(bool(giaddr)),
             ciaddr=ciaddr,
             giaddr=giaddr,
-            chaddr=self.mac.ljust(16, b"\x5a" if self.has("junk after chaddr") else b"\0"),
+            htype=self.hardware_type,
+            chaddr=self.chaddr.ljust(16, b"\x5a" if self.has("junk after chaddr") else b"\0"),
             options=options,
         )
         if self.has("no hardware address"):  # InfiniBand, RFC 4390

@@ -69,6 +69,11 @@ def _matches_hardware_address(found: Difference) -> bool:
     return outcome.step.action == "change identifier" and lacks_one and found.fact == "is kept" and bool(found.ours)
 
 
+def _ignores_hardware_type(found: Difference) -> bool:
+    is_kept = bool(found.outcome.facts.get("is kept")) and found.fact in ("answer", "is kept")
+    return is_kept and "has two hardware types and no identifier" in found.outcome.circumstances
+
+
 def _takes_rebind_for_selection(found: Difference) -> bool:
     outcome = found.outcome
     is_unknown = outcome.step.action == "bring free" or "has a running lease" not in outcome.circumstances
@@ -98,6 +103,7 @@ DELIBERATE = (
     Deliberate("returns after its RELEASE and a restart", _has_forgotten),
     Deliberate("stops or starts sending a client identifier", _matches_hardware_address),
     Deliberate("Such a client declines its address", _doubts_decline),
+    Deliberate("changes its hardware type", _ignores_hardware_type),
     Deliberate("has released its lease asks for another address", _prefers_last_address),
     Deliberate("An unknown client rebinds with option 54", _takes_rebind_for_selection),
 )

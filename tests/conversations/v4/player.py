@@ -41,18 +41,20 @@ class _Player:
         self._released_earlier: set[Client] = set()  # before the server's latest start or reload
         self._have_wished: set[Client] = set()
         self._have_identified: set[Client] = set()  # got a lease with a client identifier
+        self._have_changed_type: set[Client] = set()
         server.user_of = self._user_of
         server.start(self._site, "empty")
 
     def _user_of(self, number: int) -> bytes | None:
         users = (x for x in self._clients if x.is_up and x.address == number and x.network == network_of(number))
-        return next((each.mac for each in users), None)
+        return next((each.chaddr for each in users), None)
 
     def play(self, step: Step) -> Outcome:
         self._outcome, self._luck = Outcome(step), Random(step.luck)
         client = self._clients[step.device]
         if not step.is_operators:
-            self._outcome.trace.append(f"{client.device}, now in network {client.network} as {client.identifier}")
+            identity = f"{client.identifier} on {client.hardware_type}/{client.chaddr.hex(':')}"
+            self._outcome.trace.append(f"{client.device}, now in network {client.network} as {identity}")
         client.xid += 1
         if step.action in ("bring free", "select"):
             if client in self._have_wished:  # ddhcp claims a block for the same client only once a minute
@@ -147,6 +149,7 @@ class _Player:
             "is remembered": (client, client.network) in self._remembered,
             "released before a restart": client in self._released_earlier,
             "has dropped its identifier": client.identifier == "none" and client in self._have_identified,
+            "has two hardware types and no identifier": not client.client_id and client in self._have_changed_type,
             "small range": subnet and subnet.hosts and subnet.hosts[1] - subnet.hosts[0] < 4,
         }
         self._outcome.circumstances = {name for name, holds in circumstances.items() if holds}
@@ -210,6 +213,18 @@ class _Player:
         self._boot(client, "")
         if "none" in (before, client.identifier):
             self._outcome.circumstances.add("sends no identifier")
+
+    def _become(self, client: Client, what: str) -> None:
+        """Show another identity from the next step on, and keep the address."""
+        if what == "itself":
+            client.chaddr, client.hardware_type, client.identifier = client.mac, 1, client.device.identifier
+        elif what == "extended":  # a Wi-Fi extender rewrites the first half of chaddr
+            client.chaddr = b"\2\x0f\xb5" + client.mac[3:]
+        elif what == "IEEE 802":
+            client.hardware_type = 6
+            self._have_changed_type.add(client)
+        else:
+            client.identifier = what
 
     def _release(self, client: Client, how: str) -> None:
         self._note_situation(client, client.address)

@@ -58,6 +58,11 @@ class Site:
     domain: str = "example.org"
     reserved: dict[str, int] = field(default_factory=dict)
     denied: set[str] = field(default_factory=set)
+    client_ids: dict[str, str] = field(default_factory=dict)  # by which these MAC addresses' reservations match instead
+
+    def matching(self, mac: str, by_mac: str, by_client_id: str) -> tuple[str, str]:
+        """Return the keyword, of a server's two, and the value by which a host's reservation matches."""
+        return (by_client_id, self.client_ids[mac]) if mac in self.client_ids else (by_mac, mac)
 
     def hosts(self) -> dict[str, int]:
         sentinels = {sentinel(network): address(network, 250) for network in INTERFACES.values()}
@@ -96,7 +101,9 @@ def ddhcp(site: Site) -> str:
         lines += [f'ranges = "{each.span(each.hosts, "-")}"' if each.hosts else "reservations-only = true"]
         lines += [f'options.dns-servers = "{each.dns}"'] * bool(each.dns)
         lines += [f'next-server = "{BOOT_SERVER}"\nboot-file = "{BOOT_FILE}"'] * each.boots
-    lines += [f'[[reservation]]\nmac = "{mac}"\naddress = "{dotted(each)}"' for mac, each in site.hosts().items()]
+    for mac, number in site.hosts().items():
+        key, value = site.matching(mac, "mac", "client-id")
+        lines += [f'[[reservation]]\n{key} = "{value}"\naddress = "{dotted(number)}"']
     return "\n".join(lines)
 
 
@@ -113,7 +120,7 @@ def dnsmasq(site: Site, directory: Path) -> str:
         lines += [f"dhcp-option=tag:{tag},3,{each.at(ROUTER)}"]
         lines += [f"dhcp-option=tag:{tag},6,{each.dns}"] * bool(each.dns)
         lines += [f"dhcp-boot=tag:{tag},{BOOT_FILE},,{BOOT_SERVER}"] * each.boots
-    lines += [f"dhcp-host={mac},{dotted(each)}" for mac, each in site.hosts().items()]
+    lines += [f"dhcp-host={''.join(site.matching(mac, '', 'id:'))},{dotted(x)}" for mac, x in site.hosts().items()]
     return "\n".join([*lines, *(f"dhcp-host={mac},ignore" for mac in site.denied), ""])
 
 
@@ -133,13 +140,18 @@ def dhcpd(site: Site, directory: Path) -> str:
         lines += ["}"]
     hosts = {mac: f"fixed-address {dotted(each)}" for mac, each in site.hosts().items()}
     for mac, statement in (hosts | dict.fromkeys(site.denied, "deny booting")).items():
-        lines += [f"host h{mac.replace(':', '')} {{ hardware ethernet {mac}; {statement}; }}"]
+        key, value = site.matching(mac, "hardware ethernet", "option dhcp-client-identifier")
+        lines += [f"host h{mac.replace(':', '')} {{ {key} {value}; {statement}; }}"]
     return "\n".join(lines)
 
 
 def kea(site: Site, directory: Path) -> str:
     def options(**values: str) -> list[dict[str, str]]:
         return [{"name": name.replace("_", "-"), "data": data} for name, data in values.items() if data]
+
+    def reservation(mac: str, number: int) -> dict[str, str]:
+        key, value = site.matching(mac, "hw-address", "client-id")
+        return {key: value, "ip-address": dotted(number)}
 
     def subnet(each: Subnet) -> dict[str, object]:
         others = {"client-class": "others"} if each.has_phone_range else {}
@@ -154,7 +166,7 @@ def kea(site: Site, directory: Path) -> str:
             "min-valid-lifetime": 60,
             "max-valid-lifetime": each.lease_s,
             "option-data": options(routers=each.at(ROUTER), domain_name_servers=each.dns),
-            "reservations": [{"hw-address": mac, "ip-address": dotted(number)} for mac, number in hosts.items()],
+            "reservations": [reservation(mac, number) for mac, number in hosts.items()],
         } | ({"next-server": BOOT_SERVER, "boot-file-name": BOOT_FILE} if each.boots else {})
 
     denied = " or ".join(f"pkt4.mac == 0x{mac.replace(':', '')}" for mac in site.denied)

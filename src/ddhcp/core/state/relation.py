@@ -49,6 +49,8 @@ def relation(lease: Lease | None, key: bytes, chaddr: bytes, reservation: Reserv
     if lease.chaddr == chaddr:
         if held == key or keys.canonical(held) == keys.canonical(key) or _is_same_clone(held, key, chaddr):
             return SAME_CLIENT
+        if held == keys.on_other_hardware(key):  # only the hardware type differs
+            return SAME_CLIENT
         if chaddr != keys.NO_CHADDR:
             return OTHER_IDENTIFIER if keys.has_identifier(held) and keys.has_identifier(key) else IDENTIFIER_OMITTED
     elif held == key or held == keys.on_other_hardware(key):
