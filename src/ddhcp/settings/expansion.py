@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import accumulate
 from typing import Final
 
 from . import dhcp
@@ -12,18 +13,17 @@ _IDENTIFIERS: Final = (dhcp.HOST_MAC, dhcp.HOST_CLIENT_ID, dhcp.HOST_DUID, dhcp.
 
 
 def expansion_problems(settings: Settings) -> list[Problem]:
-    """Blame the reservation with the most combinations, if all together have too many."""
+    """Blame the reservations with the most combinations, until the others fit."""
     having = [
         entry for key in (dhcp.HOST_REMOTE_ID, dhcp.IN_SUBNETS) for entry in settings.having(dhcp.RESERVATION, key)
     ]
-    multiplying = {id(entry): entry for entry in having}.values()
-    if sum(map(_combinations, multiplying)) <= MAX_COMBINATIONS:
-        return []
+    hosts = sorted({id(entry): entry for entry in having}.values(), key=_combinations)
+    totals = accumulate(map(_combinations, hosts))
     reason = (
         f"all reservations together are limited to {MAX_COMBINATIONS} combinations of identifier, circuit-id, "
         "remote-id and subnet; shorten these lists"
     )
-    return [Problem(reason, max(multiplying, key=_combinations).place)]
+    return [Problem(reason, host.place) for host, total in zip(hosts, totals, strict=True) if total > MAX_COMBINATIONS]
 
 
 def _combinations(host: Entry) -> int:

@@ -274,7 +274,7 @@ class ConfigCommands:
                 raise RequestError(f"version {version} is not in the change log; see: ddhcpctl config log", "not-found")
             return {"version": shared.version, "log": [_change_row(each, limit) for each in found]}
 
-        return self.manager.runtime.background(work)
+        return self.manager.readers.run(work)
 
     def restore(self, arguments: Arguments) -> Deferred[Answer]:
         """Return the shared configuration to its state just after a recorded change."""
@@ -319,7 +319,7 @@ class ConfigCommands:
             ) + document.write(values)
             return {"toml": toml, "version": shared.version, "local_only": len(local_only)}
 
-        return self.manager.runtime.background(work)
+        return self.manager.readers.run(work)
 
     def details(self, arguments: Arguments) -> Deferred[Answer]:
         """Report which nodes have the current shared configuration, its entries inactive here, and edit conflicts."""

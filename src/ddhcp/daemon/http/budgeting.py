@@ -13,6 +13,7 @@ from .kea import endpoint as kea
 from .middleware import SAFE_METHODS, error_response
 from .routes import HOSTS_CSV, PREFIX
 
+MAX_CELLS = 700_000  # of a CSV file: 32,768 rows of 20 columns
 _CHUNK = 64 << 10  # bytes of a response that a connection buffers
 _VALUES_PER_ROW = 12  # of a CSV file, once it is read
 
@@ -63,10 +64,8 @@ class _Exchange:
         return {"type": "http.request", "body": body}
 
     def _count_values(self, body: bytes) -> int:
-        if self._scope["path"] == PREFIX + HOSTS_CSV:
-            return _VALUES_PER_ROW * max(body.count(b"\n"), body.count(b"\r"))
         try:
-            return count_values(body)
+            return _count_cells(body) if self._scope["path"] == PREFIX + HOSTS_CSV else count_values(body)
         except ValueError as error:
             raise HTTPException(400, str(error)) from None
 
@@ -92,3 +91,11 @@ class _Exchange:
                 await response(self._scope, self._receive, self._send)
                 return
         await self._send(message)
+
+
+def _count_cells(sheet: bytes) -> int:
+    rows = max(map(sheet.count, b"\r\n"))
+    cells = rows + max(map(sheet.count, b",;\t|"))
+    if cells > MAX_CELLS:
+        raise ValueError(f"a CSV file is limited to {MAX_CELLS} cells; remove unused columns, or import it in parts")
+    return max(cells, _VALUES_PER_ROW * rows)
