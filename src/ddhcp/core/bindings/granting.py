@@ -113,7 +113,7 @@ class Granting(Component):
         """Give a block its replicas before its first lease."""
         replicas = self._replica_sets.at(address)
         if not replicas.has_chosen_members and not replicas.peers:
-            retry_at = self._selector.adjust_members(replicas, now)
+            retry_at = self._selector.adjust_members(replicas, now, is_binding=True)
             if retry_at < math.inf:
                 self._replica_sets.to_review[replicas.index] = None  # which sets the timer
 

@@ -76,10 +76,10 @@ class ReplicaSelector(Component):
         elif self._may_join(replicas, rival):
             self._add(replicas, rival)
 
-    def adjust_members(self, replicas: ReplicaSet, now: float) -> float:
-        """Add and dismiss replica set members. Returns when to recheck."""
+    def adjust_members(self, replicas: ReplicaSet, now: float, *, is_binding: bool = False) -> float:
+        """Add and dismiss replica set members. Returns when to recheck. ``is_binding``: a first lease follows."""
         index = replicas.index
-        is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
+        is_needed = is_binding or replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
         is_spare = not is_needed and not self._leases.has_bindings(index)  # of a mesh node; its first lease chooses
         self._replica_sets.note_members_chosen(replicas, not is_spare)
         if is_spare:
