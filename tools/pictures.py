@@ -184,7 +184,7 @@ def dashboard(url: str) -> None:
             page.locator("tbody tr, .facts").first.wait_for()
             if scheme == "dark":
                 page.get_by_role("button", name="Edit subnet").click()
-                page.get_by_label("Value of dns-servers").fill("10.0.0.53, 10.0.0.54")
+                page.get_by_label("DNS servers").fill("10.0.0.53, 10.0.0.54")
                 page.get_by_role("button", name="Review").click()
             page.wait_for_timeout(4000)  # all data has arrived
             page.screenshot(path=str(IMAGES / f"{name}.png"))

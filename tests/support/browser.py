@@ -63,13 +63,14 @@ def fill(page, values):
     for name, value in values.items():
         field = form.locator(f'[name="{name} name"]' if isinstance(value, dict) else f'[name="{name}"]')
         field.first.wait_for(state="attached")
-        if not field.first.is_visible():
+        if not field.last.is_visible():
             field.first.locator("xpath=ancestor::details/summary").click()
         if isinstance(value, dict):
             for option, text in value.items():
                 if option not in field.evaluate_all("inputs => inputs.map(each => each.value)"):
                     field.last.fill(option)
-                form.get_by_label(f"Value of {option} in {name}", exact=True).fill(text)
+                row = field.evaluate_all("inputs => inputs.map(each => each.value)").index(option)
+                form.locator(f'[name="{name} value"]').nth(row).fill(text)
         elif field.evaluate("field => field.tagName") == "SELECT":
             field.select_option(value)
         elif field.get_attribute("type") == "file":

@@ -134,7 +134,7 @@ def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def _value(text: str) -> object:
     """Read a value as ``config show`` prints it, or else leave it as text."""
-    if text.lstrip().startswith(("[", "{", '"')):
+    if text == "false" or text.lstrip().startswith(("[", "{", '"')):
         with suppress(ValueError, TypeError, RecursionError):
             return json.loads(json.dumps(tomllib.loads(f"value = {text}")["value"]))  # no request can hold a date
     return text

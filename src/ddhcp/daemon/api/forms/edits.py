@@ -15,7 +15,7 @@ from ...shared_config.entries import OPTION, OPTION6, SCALARS, TABLES, keys_of, 
 from ...shared_config.records import IPV6, ORDER, Changes, Values
 from ..arguments import RequestError
 from .fields import FORMS, GLOBAL, OPTION_TABLES
-from .text import list_text_of, text_of, value_of
+from .text import list_text_of, option_text_of, text_of, value_of
 
 Texts = Mapping[str, Any]  # by field: its text, or for a table of options the text of each; "" removes
 
@@ -39,11 +39,11 @@ def texts_of(form: str, fields: Mapping[str, Any]) -> Texts:
 
     def text(name: str, value: Any) -> object:
         if name in OPTION_TABLES and isinstance(value, dict):
-            show = list_text_of if name == dhcp.CLASS_SENDS.name else text_of
+            show = list_text_of if name == dhcp.CLASS_SENDS.name else option_text_of
             return {option: show(each) for option, each in value.items()}
         return list_text_of(value) if isinstance(FORMS[form][name].kind, ListOf) else text_of(value)
 
-    return {name: text(name, value) for name, value in fields.items() if name in FORMS[form]}
+    return {name: text(name, value) for name, value in fields.items() if name in FORMS[form] and value != {}}
 
 
 def global_values(texts: Texts) -> dict[str, object]:

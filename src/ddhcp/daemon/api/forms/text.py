@@ -23,6 +23,11 @@ def text_of(value: object) -> str:
     return value if isinstance(value, str) and _is_plain(value) else toml(value)
 
 
+def option_text_of(value: object) -> str:
+    """Like :func:`text_of`, for an option, which a plain ``false`` would suppress."""
+    return toml(value) if value == "false" else text_of(value)
+
+
 def list_text_of(value: object) -> str:
     """Like :func:`text_of`, for a setting that is a list although its only item may be written alone."""
     items = value if isinstance(value, list) else [value]

@@ -33,8 +33,10 @@ export function checkedFile(file) {
 export const Input = ({ label, ...attributes }) => html`
   <label class="field">${label}<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${attributes} /></label>`;
 
-function warningsOf({ warning, blocked_by: blocker, ignored = [], ignored_columns: columns = [] }) {
+function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [] }) {
   return [
+    ...warnings.map((text) => `${text}.`),
+    overrides.length && `These keep their own value: ${shortList(overrides.map(({ where, value }) => `${where} (${value})`))}.`,
     warning,
     blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,
     columns.length && `Columns left out: ${columns.join(", ")}.`,
@@ -72,7 +74,7 @@ function Review({ answer }) {
   const hit = answer.clients_affected;
   return html`
     ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
-    <p><strong>${totals(answer)}.</strong> ${hit === 0 && "No client loses its address."}</p>
+    <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.warnings?.length && "No client loses its address."}</p>
     ${hit > 0 && html`<${Affected} ...${answer} />`}
     ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
     <${Difference} ...${answer} />`;
@@ -142,7 +144,7 @@ function Change({ change }) {
     else if (review || error) outcome.current.scrollIntoView({ block: "start" });
   }, [review, error]);
   const isFinal = change.isImmediate || review;
-  const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0);
+  const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.warnings?.length > 0);
   return html`
     <${Dialog} id="change" title=${change.title} onClose=${close}>
       <form ref=${form} onSubmit=${submit} onInput=${onInput}>

@@ -17,31 +17,37 @@ function abridged(parts) {
   return parts.map((part, at) => (isKept[at] ? part : isKept[at - 1] && " … "));
 }
 
-// An entry is one long line, so the words that the other version lacks are marked.
+// A list can be long, so the words that the other version lacks are marked.
 function Line({ sign, name, value, other }) {
   const words = (text) => plain(text).split(/([ ,[\]]+)/);
   const known = new Set(words(other ?? value));
   const parts = words(value).map((word, at) => (at % 2 || known.has(word) ? word : html`<mark>${word}</mark>`));
   return value !== null && html`
     <li data-sign=${sign}>
-      ${sign} ${plain(name)} = ${other === null ? parts : abridged(parts)}
+      ${sign} ${plain(name)}: ${other === null ? parts : abridged(parts)}
     </li>`;
 }
 
-// Without an entry for their order, subnets and classes are sorted. Its removal must not look like theirs.
-function explained(change) {
-  const [, kind] = change.key.match(/^order (subnet|class)$/) ?? [];
-  return kind ? { key: `${kind} order`, before: change.before ?? "sorted", after: change.after ?? "sorted" } : change;
+function headingOf({ key, before, after }) {
+  const [, part, subject] = key.match(/^(ipv6 )?(.*)$/s);
+  const [kind, ...name] = subject.split(" ");
+  if (!name.length) return "Global settings";
+  if (kind === "order") return `Order of the ${name[0] === "class" ? "classes" : "subnets"}`;
+  if (kind === "label" || kind === "deny") return `Device ${name[0]}`;
+  const note = part ? ", IPv6" : before === null ? ", new" : after === null ? ", deleted" : "";
+  return subject[0].toUpperCase() + subject.slice(1) + note;
 }
 
 export function Difference({ changes, changes_left_out: leftOut }) {
-  const shown = changes.slice(0, MAX_SHOWN).map(explained);
+  const shown = changes.slice(0, MAX_SHOWN);
   const more = changes.length - shown.length + leftOut;
   return html`
-    <ul class="difference mono">
-      ${shown.map(({ key, before, after }) => html`
-        <${Line} sign="−" name=${key} value=${before} other=${after} />
-        <${Line} sign="+" name=${key} value=${after} other=${before} />`)}
+    <ul class="difference">
+      ${shown.map((change, at) => html`
+        ${(!at || headingOf(change) !== headingOf(shown[at - 1])) && html`<li class="subject">${plain(headingOf(change))}</li>`}
+        ${change.fields.map(({ title, before, after }) => html`
+          <${Line} sign="−" name=${title} value=${before} other=${after} />
+          <${Line} sign="+" name=${title} value=${after} other=${before} />`)}`)}
       ${more > 0 && html`<li>… and ${count(more)} more</li>`}
     </ul>`;
 }

@@ -3,15 +3,31 @@
 import { get, withQuery } from "./api.js";
 import { openChange } from "./change.js";
 import { plain } from "./format.js";
+import { flat, inheritance } from "./inherited.js";
 import { Facts, Prose } from "./parts.js";
-import { html, useState } from "./view.js";
+import { html, shared, useEffect, useState } from "./view.js";
 
-const SUGGESTED_OPTIONS = { global: ["dns-servers", "domain-name"], subnet: ["dns-servers"] };
+const SUGGESTED_OPTIONS = { global: ["routers", "dns-servers", "domain-name"], subnet: ["dns-servers"] };
+const CHOICES = { true: "yes", false: "no" };
+
+const knownSchema = shared(null);
+let loading = null;
+
+function loadSchema() {
+  loading ??= get("schema").then((schema) => knownSchema.set(schema), (error) => {
+    loading = null;
+    throw error;
+  });
+  return loading.then(() => knownSchema.get());
+}
+
+// The key is what files, warnings and the manual call the setting.
+const Title = ({ title, name }) => html`${title}<span class="key mono" aria-hidden="true">${name}</span>`;
 
 export const entriesPath = (form, about) => withQuery("config/entries", { form, about });
 export const entryRequest = (body) => ({ method: "PATCH", path: "config/entries", body });
 
-function Field({ field, value = "", local, error }) {
+function Field({ field, value = "", local, inherited, error }) {
   const id = `field-${field.name}`;
   const problem = error?.startsWith(`${field.name}: `) && error.slice(field.name.length + 2);
   const attributes = {
@@ -23,13 +39,13 @@ function Field({ field, value = "", local, error }) {
   const example = field.example && !field.choices.length ? ` Example: \`${field.example}\`` : "";
   return html`
     <div class="field">
-      <label for=${id}>${field.name}</label>
+      <label for=${id}><${Title} ...${field} /></label>
       ${field.choices.length ? html`
         <select ...${attributes}>
-          <option value="">default: ${field.default}</option>
-          ${choices.map((choice) => html`<option defaultSelected=${choice === shown}>${choice}</option>`)}
+          <option value="">${inherited || `${CHOICES[field.default] ?? field.default} (default)`}</option>
+          ${choices.map((choice) => html`<option value=${choice} defaultSelected=${choice === shown}>${CHOICES[choice] ?? choice}</option>`)}
         </select>` : html`
-        <input ...${attributes} defaultValue=${shown} placeholder=${field.required ? "" : field.default} title=${field.accepts}
+        <input ...${attributes} defaultValue=${shown} placeholder=${field.required ? "" : inherited || field.default} title=${field.accepts}
           autocomplete="off" autocapitalize="off" spellcheck=${false} />`}
       <p id=${`${id}-help`} class=${problem ? "small invalid" : "small quiet"}>
         <${Prose} text=${problem || (local === undefined ? `${field.help}.${example}` : "Set in this server's own file.")} />
@@ -37,43 +53,52 @@ function Field({ field, value = "", local, error }) {
     </div>`;
 }
 
-// A table of DHCP options. An empty row is always at the end.
-function Options({ field, value = {}, known, suggested, error }) {
+// A table of DHCP options. The `suggested` ones look like other fields. An empty row is always at the end.
+function Options({ field, value = {}, known, suggested, inherited, error }) {
   const [initial] = useState([...new Set([...suggested, ...Object.keys(value)])]);
   const [names, setNames] = useState([...initial, ""]);
   const rename = (at, name) => setNames([...names.with(at, name), ...(at === names.length - 1 ? [""] : [])]);
+  const about = (name) => known.find((each) => each.name === name);
+  const input = (name, at, label) => html`
+    <input name=${`${field.name} value`} aria-label=${label} defaultValue=${value[initial[at]] ?? ""}
+      placeholder=${inherited(`${field.name}.${name}`) || about(name)?.accepts || "value"}
+      aria-invalid=${error?.startsWith(`${field.name}.${name}: `) ? "true" : null}
+      autocomplete="off" autocapitalize="off" spellcheck=${false} />`;
   return html`
+    ${suggested.map((name, at) => html`
+      <input type="hidden" name=${`${field.name} name`} value=${name} />
+      <label class="field"><span><${Title} ...${about(name)} /></span>${input(name, at)}</label>`)}
     <fieldset class="field">
-      <legend>${field.name}</legend>
+      <legend>${suggested.length > 0 && "Other "}<${Title} ...${field} /></legend>
       <datalist id=${`known-${field.name}`}>${known.map(({ name, code }) => html`<option value=${name}>option ${code}</option>`)}</datalist>
-      ${names.map((name, at) => html`
+      ${names.map((name, at) => at >= suggested.length && html`
         <div class="option">
           <input name=${`${field.name} name`} aria-label=${`Name of entry ${at + 1} in ${field.name}`} list=${`known-${field.name}`}
             value=${name} placeholder="name or code" onInput=${({ target }) => rename(at, target.value)}
             autocomplete="off" autocapitalize="off" spellcheck=${false} />
-          <input name=${`${field.name} value`} aria-label=${`Value of ${name || `entry ${at + 1}`} in ${field.name}`}
-            defaultValue=${value[initial[at]] ?? ""} placeholder=${known.find((each) => each.name === name)?.accepts ?? "value"}
-            aria-invalid=${error?.startsWith(`${field.name}.${name}: `) ? "true" : null}
-            autocomplete="off" autocapitalize="off" spellcheck=${false} />
+          ${input(name, at, `Value of ${name || `entry ${at + 1}`} in ${field.name}`)}
         </div>`)}
       <p class="small quiet"><${Prose} text=${`${field.help}.`} /></p>
     </fieldset>`;
 }
 
-function Fields({ schema, form, values, local, error }) {
+function Fields({ schema, form, values, local, inherit, error }) {
   const [network, setNetwork] = useState(values.network ?? "");
+  const [address, setAddress] = useState(values.address ?? "");
+  const inherited = (name) => inherit(name, { network: network.trim(), address });
   const family = form === "subnet" && network.includes(":") ? 6 : 4;
   const applies = (field) => field.families.includes(family) && (field.network ?? network.trim()) === network.trim();
   const fields = schema.forms[form].fields.filter((field) => applies(field) || field.name in values);
   const show = (field) => (field.options ? html`
-    <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error}
+    <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error} inherited=${inherited}
       known=${field.options === 6 || family === 6 ? schema.options6 : schema.options}
       suggested=${(!field.group && SUGGESTED_OPTIONS[form]) || []} />` : html`
-    <${Field} key=${field.name} field=${field} value=${values[field.name]} local=${local[field.name]} error=${error} />`);
+    <${Field} key=${field.name} field=${field} value=${values[field.name]} local=${local[field.name]} error=${error}
+      inherited=${field.default === "inherited" && inherited(field.name)} />`);
   const inGroup = (group) => fields.filter((field) => field.group === group);
   const isOpen = (field) => field.name in values || error?.startsWith(field.name);
   return html`
-    <div class="fields" onInput=${({ target }) => target.name === "network" && setNetwork(target.value)}>
+    <div class="fields" onInput=${({ target }) => ({ network: setNetwork, address: setAddress })[target.name]?.(target.value)}>
       ${inGroup(null).map(show)}
       ${[...new Set(fields.map((field) => field.group))].filter(Boolean).sort().map((group) => html`
         <details key=${group} ref=${(node) => node && inGroup(group).some(isOpen) && (error || !node.isConnected) && (node.open = true)}>
@@ -104,7 +129,8 @@ function changedValues(data, fields, before) {
 
 // Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields.
 export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, ...change }) {
-  const schema = await get("schema");
+  const schema = await loadSchema();
+  const inherit = await inheritance(form, schema);
   const { help, fields } = schema.forms[form];
   const isShared = Object.keys(entry.values).length > 0;
   // A required field names the entry, so the shared one needs it even if this server's file has it too.
@@ -115,7 +141,7 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
     title,
     version,
     help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
-    fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} error=${error} />`,
+    fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} inherit=${inherit} error=${error} />`,
     request: (data) => entryRequest({ form, key: isShared ? entry.key : undefined, values: changedValues(data, fields, entry.values) }),
     action: "Apply",
     done: "Saved.",
@@ -125,12 +151,16 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
 
 // The settings of an entry, as they apply on this server.
 export function EntryFacts({ entry, without = [] }) {
-  const flat = (values) => Object.entries(values).flatMap(([name, value]) =>
-    (typeof value === "string" ? [[name, value]] : Object.entries(value).map(([option, text]) => [`${name}.${option}`, text])));
+  const schema = knownSchema.use();
+  useEffect(() => void loadSchema().catch(console.warn), []);
+  const titleOf = (key) => {
+    const known = key.startsWith("options.") ? schema?.options : schema?.forms[entry.key.split(" ")[0]].fields;
+    return known?.find(({ name }) => name === key.replace(/^options\./, ""))?.title ?? key;
+  };
   const own = flat(entry.local).map(([name, text]) => [name, `${text} (this server's file)`]);
   const rows = [...new Map([...flat(entry.values), ...own])].filter(([name]) => !without.includes(name));
   return html`
-    <${Facts} rows=${rows.map(([name, text]) => [plain(name), plain(text)])} />
+    <${Facts} rows=${rows.map(([name, text]) => [plain(titleOf(name)), plain(text)])} />
     ${entry.why_not && html`<p class="warning">Not fully in force on this server: ${plain(entry.why_not)}</p>`}`;
 }
 

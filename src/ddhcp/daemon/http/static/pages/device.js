@@ -1,15 +1,16 @@
 // The page of one device or address: leases, reservations, recent decisions and history.
 
-import { withQuery } from "../api.js";
+import { get, withQuery } from "../api.js";
 import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, plain, shortList } from "../format.js";
-import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
+import { editEntry, entriesPath, EntryFacts, entryRequest, removeEntry } from "../forms.js";
 import { Action, Empty, Facts, Head, Loading, Panel, Pill } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
 const MAX_PAST = 200;
+const MAX_ADDRESSES = 4; // by which a device's reservations are looked up
 const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
 const LEVELS = { leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning" };
 
@@ -28,8 +29,12 @@ export function lastSeen({ heard_ago_s: ago, leases, node }) {
   return ["not renewed yet", "Unknown. Its server has restarted or taken over since the last renewal. Times of renewals are not stored."];
 }
 
-// Opens a new reservation of the addresses that a device has now.
-export function reserve({ mac, duid, label, hostname, leases }) {
+const isFixed = ({ values }) => values.address || values.prefix;
+
+// Opens a reservation of the addresses that a device has now. One that so far only names it gets them.
+export async function reserve({ mac, duid, label, hostname, leases }) {
+  const { entries = [] } = mac || duid ? await get(entriesPath("reservation", mac ?? duid)) : {};
+  const entry = entries.some(isFixed) ? undefined : entries[0];
   const leased = leases.filter(({ state }) => state === "leased");
   const first = (type) => leased.find((lease) => lease.type === type)?.address;
   const preset = {
@@ -39,8 +44,8 @@ export function reserve({ mac, duid, label, hostname, leases }) {
     hostname: HOST_NAME.test(hostname ?? "") && hostname,
     name: status.get().data?.key?.mode === "strict" && label, // other swarms keep labels apart
   };
-  const given = Object.fromEntries(Object.entries(preset).filter(([, value]) => value));
-  return editEntry({ form: "reservation", title: "Add a reservation", preset: given, isReady: leased.length > 0 });
+  const given = Object.fromEntries(Object.entries(preset).filter(([name, value]) => value && !entry?.values[name]));
+  return editEntry({ form: "reservation", title: "Add a reservation", entry, preset: given, isReady: leased.length > 0 });
 }
 
 export const deny = (mac) => openChange({
@@ -72,6 +77,25 @@ const setLabel = (device, version) => openChange({
   done: "Label saved.",
 });
 
+// A second reservation could take the place of the one that the device has, so that one gets the name.
+function setName(device, { version, entries: [entry] }) {
+  const identifier = device.mac ? { mac: device.mac } : { duid: device.duid };
+  const hasOnlyName = entry && Object.keys(entry.values).every((name) => ["mac", "duid", "hostname"].includes(name));
+  openChange({
+    title: `Name ${deviceName(device)}`,
+    help: "The device and DNS get this name, at the next renewal at the latest. The device needs no fixed address.",
+    version,
+    fields: () => html`<${Input} label="Host name" name="hostname" defaultValue=${entry?.values.hostname ?? ""} required=${!entry} />`,
+    request(data) {
+      const hostname = data.get("hostname").trim();
+      const edit = !hostname && hasOnlyName ? { remove: true } : { values: { ...(entry ? {} : identifier), hostname } };
+      return entryRequest({ form: "reservation", key: entry?.key, ...edit });
+    },
+    action: "Apply",
+    done: "Name saved.",
+  });
+}
+
 const release = (lease) => openChange({
   title: `Release ${lease.address}`,
   help: "The device is not notified, and may use the address until it next renews.",
@@ -100,7 +124,8 @@ function Lease(lease) {
 
 function Reservations({ device, version, entries }) {
   const edit = (entry) => editEntry({ form: "reservation", title: "Edit the reservation", version, entry });
-  const add = html`<${Action} run=${() => reserve(entries.length ? { ...device, leases: [] } : device)}>${entries.length ? "Add another" : "Reserve"}<//>`;
+  const hasAddress = entries.some(isFixed);
+  const add = html`<${Action} run=${() => reserve(hasAddress ? { ...device, leases: [] } : device)}>${hasAddress ? "Add another" : "Reserve"}<//>`;
   return html`
     <${Panel} id="reservations" title="Reservation" tools=${device && (device.mac || device.duid) && add}>
       ${entries.map((entry) => html`
@@ -145,7 +170,7 @@ function History({ subject, at = "" }) {
       ${!isOff && html`<${Loading} ...${loaded} />`}
       <ol class="entries">${rows.slice(0, MAX_PAST).map(PastLease)}</ol>
       <p class="quiet small">
-        ${isOff && html`This server keeps no history. Set store.history in the <a href=${href("settings")}>global settings</a>. `}
+        ${isOff && html`This server keeps no history. Turn it on in the <a href=${href("settings")}>global settings</a>. `}
         ${kept > 0 && `${rows.length ? "" : "No lease found. "}Leases are kept for ${duration(kept)}. `}
         ${rows.length > MAX_PAST && `Showing ${MAX_PAST} of ${count(rows.length)}; enter a time to narrow it. `}
         ${silent.length > 0 && `No answer from ${plain(shortList(silent))}.`}
@@ -156,11 +181,13 @@ function History({ subject, at = "" }) {
 export function Device({ subject, query }) {
   const loaded = useData(`devices/${encodeURIComponent(subject)}`);
   const { device, because = [], decisions = [], decisions6 = [] } = loaded.data ?? {};
-  const own = useData(loaded.data && entriesPath("reservation", [device?.id ?? subject, device?.duid].filter(Boolean).join(" ")));
+  const leased = device?.leases.filter(({ type, state }) => !type && state === "leased").map(({ address }) => address) ?? [];
+  const own = useData(loaded.data && entriesPath("reservation", [device?.id ?? subject, device?.duid, ...leased.slice(0, MAX_ADDRESSES)].filter(Boolean).join(" ")));
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   const [seen, why] = device ? lastSeen(device) : [];
   return html`
     <${Head} title=${device ? deviceName(device) : plain(subject)}>
+      ${(device?.mac || device?.duid) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
       ${device?.mac && html`
         <${Action} run=${() => setLabel(device, own.data?.version)}>Label<//>
         ${device.on_deny_list ? html`<${Action} run=${() => allow(device.mac)}>Allow<//>` : html`<${Action} run=${() => deny(device.mac)}>Deny<//>`}`}

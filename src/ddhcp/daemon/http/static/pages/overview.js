@@ -1,18 +1,22 @@
 // The first page: whether every subnet is redundant, what needs attention, and use over time.
 
-import { send } from "../api.js";
+import { get, send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
 import { count, dateAndTime, plain, plural, round, shortList } from "../format.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
 import { commandsIn, Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
-import { html, shared } from "../view.js";
+import { html, shared, useEffect } from "../view.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
 const MAX_SUBNETS = 8;
+const RECHECK_S = 60; // while findings are shown: a router or DNS server can be mended without a trace in the status
 
-const check = shared({}); // {isRunning} or {answer, at}
+const check = shared({}); // {isRunning, answer, at, further: the findings that the status lacked, basis}
+
+// What a check's findings depend on, as far as the status shows it.
+const basisOf = ({ config, problems }) => JSON.stringify([config.version, problems.map(({ name }) => name)]);
 
 // Returns [level, headline, detail]. Only evidence for every subnet makes it "Redundant".
 function verdict({ data, error }) {
@@ -36,11 +40,18 @@ function verdict({ data, error }) {
   return ["ok", "Redundant", "In every subnet, clients' messages reach at least two servers."];
 }
 
-async function runCheck() {
+// `kept`: what stays on the page meanwhile.
+async function runCheck(kept = {}) {
   if (check.get().isRunning) return;
-  check.set({ isRunning: true });
+  check.set({ ...kept, isRunning: true });
   try {
-    check.set({ answer: await send({ method: "POST", path: "check" }), at: Date.now() / 1000 });
+    const { config } = await get("status"); // an edit during the check outdates it too
+    const answer = await send({ method: "POST", path: "check" });
+    const data = await get("status");
+    const isInStatus = ({ name, text }) => !text.startsWith("On ") && data.problems.some((problem) => problem.name === name);
+    const further = answer.findings.filter((finding) => !isInStatus(finding));
+    status.set({ data });
+    check.set({ answer, at: Date.now() / 1000, further, basis: basisOf({ ...data, config }) });
     refresh(true);
   } catch (error) {
     check.set({});
@@ -92,13 +103,18 @@ function Charts() {
 
 export function Overview() {
   const current = status.use();
-  const { isRunning, answer, at } = check.use();
+  const { isRunning, answer, at, further = [], basis } = check.use();
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
   const [level, headline, detail] = verdict(current);
   const problems = current.data?.problems ?? [];
-  const findings = (answer?.findings ?? []).filter(({ text }) => !problems.some((problem) => problem.text === text));
+  const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
+  const findings = isOutdated ? [] : further;
+  useEffect(() => {
+    if (isOutdated) runCheck().catch(console.warn);
+    else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
+  }, [current]);
   return html`
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>

@@ -11,13 +11,14 @@ export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "E
 const MAX_SHOWN = 200;
 const LOOPBACK = /^(localhost|127\..*|\[::1\])$/;
 
-function ThisServer({ name, address, version, uptime_s: uptime, client_interfaces: interfaces, leases, ipv6 }) {
-  const leased = leases.leased + (ipv6?.leases.leased ?? 0);
+function ThisServer({ name, address, client_address: onLink, version, uptime_s: uptime, client_interfaces: interfaces, leases, ipv6, redundancy }) {
+  const hasPartner = redundancy.peers.some((peer) => peer.partner); // then either server renews every lease
+  const leased = hasPartner ? redundancy.leases + redundancy.leases6 : leases.leased + (ipv6?.leases.leased ?? 0);
   return html`
     <li>
       <p><strong>${nodeName({ name, address })}</strong> <${Pill}>this server<//></p>
       <p class="quiet small">
-        ddhcp ${version} · ${address} · up ${duration(uptime)} · ${plural(leased, "lease")} · serves ${interfaces.join(", ") || "no interface"}
+        ddhcp ${version} · ${onLink ?? address} · up ${duration(uptime)} · ${plural(leased, "lease")} · serves ${interfaces.join(", ") || "no interface"}
       </p>
     </li>`;
 }
@@ -27,7 +28,7 @@ function Peer({ peer, failover }) {
   const { state, phase, meaning, command, ends_s: ends, at_end: atEnd } = failover ?? peer;
   const facts = [
     peer.software || peer.kind,
-    peer.reached_at,
+    failover?.client_address ?? peer.reached_at,
     `heard ${duration(failover?.silent_s ?? peer.heard_ago_s)} ago`,
     peer.loss > 0 && `${Math.round(peer.loss * 100)}% loss`,
     failover && (failover.partner ? "failover partner" : "keeps replicas"),
@@ -43,6 +44,7 @@ function Peer({ peer, failover }) {
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
       </div>
       <div class="tools">
+        ${peer.dashboard && html`<a class="button" href=${peer.dashboard} rel="noreferrer">Dashboard of ${nodeName(peer)}</a>`}
         <${Commands} text=${advice} />
         ${failover && state !== "up" && !advice.includes(" retire ") && html`<${Command} name="retire" argument=${peer.name || peer.address} />`}
       </div>
