@@ -95,13 +95,14 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
         return
     reach = trial_node(config, site).subnets.reach
     tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
+    addresses = {name: AddressSet([(x, x) for x in _ipv4_addresses(each)]) for name, each in site.servers.items()}
     for subnet in reach.subnets():
         if subnet.is_ipv6 or subnet.key is None:
             continue
         if subnet.is_served:
             yield from _about_options(subnet, reach.told(subnet), site.servers)
         if site.servers and subnet.network in tables:
-            yield from _about_servers(settings, tables[subnet.network], site.servers)
+            yield from _about_servers(settings, tables[subnet.network], addresses)
 
 
 def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterator[Problem]:
@@ -111,16 +112,16 @@ def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterato
         reason = f"{clients} get no {' and no '.join(lacking)}"
         yield Problem(f'{reason}; set them, or set them to "" if this is intended', place)
     for name, addresses in servers.items() if len(servers) > 1 and told.dns_servers else ():
-        if set(told.dns_servers) <= set(addresses):
+        if all(each in addresses for each in told.dns_servers):
             yield Problem(f"{clients} resolve no name while {name} is down; add a second DNS server", place)
 
 
-def _about_servers(settings: Settings, subnet: Entry, servers: Servers) -> Iterator[Problem]:
+def _about_servers(settings: Settings, subnet: Entry, servers: Mapping[str, AddressSet]) -> Iterator[Problem]:
     """Report the servers that a subnet's clients cannot reach, neither on a link nor through a relay agent."""
     if subnet.get(dhcp.SUBNET_RELAYS) or settings[dhcp.RELAYS] or subnet.has(dhcp.SUBNET_INTERFACE):
         return
     network = ip_network(str(subnet.get(dhcp.SUBNET_NETWORK)))
-    outside = [name for name, each in servers.items() if not any(x in network for x in _ipv4_addresses(each))]
+    outside = [name for name, each in servers.items() if not each.overlaps(int(network[0]), int(network[-1]))]
     if len(outside) == len(servers):
         yield Problem("no server has an address in this subnet; give them one, or set relays", subnet.place)
     elif outside and len(servers) - len(outside) == 1 and network not in settings[dhcp.SINGLE_SERVER_SUBNETS]:
@@ -128,10 +129,10 @@ def _about_servers(settings: Settings, subnet: Entry, servers: Servers) -> Itera
         yield Problem(reason, subnet.place)
 
 
-def _ipv4_addresses(texts: Iterable[str]) -> Iterator[IPv4Address]:
+def _ipv4_addresses(texts: Iterable[str]) -> Iterator[int]:
     for text in texts:
         with contextlib.suppress(ValueError):
-            yield IPv4Address(text)
+            yield int(IPv4Address(text))
 
 
 # --- what a change makes worse ----------------------------------------------------------------------

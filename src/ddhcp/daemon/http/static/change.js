@@ -35,7 +35,7 @@ export const Input = ({ label, ...attributes }) => html`
 
 function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [] }) {
   return [
-    ...warnings.map((text) => `${text}.`),
+    ...warnings.map((text) => `Warning: ${text}.`),
     overrides.length && `These keep their own value: ${shortList(overrides.map(({ where, value }) => `${where} (${value})`))}.`,
     warning,
     blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,

@@ -3,7 +3,7 @@
 import { get, withQuery } from "./api.js";
 import { openChange } from "./change.js";
 import { plain } from "./format.js";
-import { flat, inheritance } from "./inherited.js";
+import { flat, inheritance, readable } from "./inherited.js";
 import { Facts, Prose } from "./parts.js";
 import { html, shared, useEffect, useState } from "./view.js";
 
@@ -22,7 +22,8 @@ function loadSchema() {
 }
 
 // The key is what files, warnings and the manual call the setting.
-const Title = ({ title, name }) => html`${title}<span class="key mono" aria-hidden="true">${name}</span>`;
+const Title = ({ title, name }) => html`
+  ${title}${!name.endsWith(title.toLowerCase().replaceAll(" ", "-")) && html`<span class="key mono" aria-hidden="true">${name}</span>`}`;
 
 export const entriesPath = (form, about) => withQuery("config/entries", { form, about });
 export const entryRequest = (body) => ({ method: "PATCH", path: "config/entries", body });
@@ -160,7 +161,7 @@ export function EntryFacts({ entry, without = [] }) {
   const own = flat(entry.local).map(([name, text]) => [name, `${text} (this server's file)`]);
   const rows = [...new Map([...flat(entry.values), ...own])].filter(([name]) => !without.includes(name));
   return html`
-    <${Facts} rows=${rows.map(([name, text]) => [plain(titleOf(name)), plain(text)])} />
+    <${Facts} rows=${rows.map(([name, text]) => [plain(titleOf(name)), plain(readable(name, text))])} />
     ${entry.why_not && html`<p class="warning">Not fully in force on this server: ${plain(entry.why_not)}</p>`}`;
 }
 
