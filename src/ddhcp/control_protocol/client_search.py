@@ -13,6 +13,7 @@ from socket import AF_INET, AF_INET6, inet_pton
 from typing import Any
 
 from ..console.durations import duration
+from .client_ids import device_of, identifiers_of, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
 from .vendors import vendor_of
 
@@ -74,12 +75,13 @@ def with_vendor(row: Row) -> Row:
 
 
 def matcher(text: str) -> Callable[[Row], bool]:
-    """Build a client filter that searches IP address, name, MAC address, DUID, vendor and node.
+    """Build a client filter that searches IP address, name, MAC address, identifier, vendor and node.
 
     Case, accents and the separators in MAC addresses and DUIDs do not matter. A whole IPv6 address or prefix also
     finds what it overlaps.
     """
     wanted, prefix, duid = folded(text.strip()), read_prefix(text), read_duid(text)
+    identifier = read_identifier(text)
     digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # Without separators, a few hex digits could be a word: "face", "cafe".
     is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
@@ -89,6 +91,8 @@ def matcher(text: str) -> Callable[[Row], bool]:
     def matches(row: Row) -> bool:
         searched = searched6 if "duid" in row else _SEARCHED
         if any(wanted in folded(str(row[name])) for name in searched if row.get(name) is not None):
+            return True
+        if identifier and "client_id" in row and identifier in identifiers_of(row):
             return True
         if prefix is not None:
             return "duid" in row and prefix.overlaps(IPv6Network(row["address"], strict=False))
@@ -141,6 +145,8 @@ def less_complete(nodes: Row, others: Row) -> Row:
 
 def about(explained: Row) -> Callable[[Row], bool]:
     """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
+    if "duid" in explained:
+        return name_filter(explained["duid"])
     address, mac = explained.get("address"), explained.get("mac")
     return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
 
@@ -155,7 +161,9 @@ def only_address(explained: Row) -> str | None:
 
 
 def name_filter(name: str) -> Callable[[Row], bool]:
-    """Build a filter for clients with this host name."""
+    """Build a filter for clients with this host name or identifier."""
+    if identifier := read_identifier(name):
+        return lambda row: identifier in identifiers_of(row)
     wanted = name.strip().lower()
     return lambda row: (row["hostname"] or "").lower() == wanted
 
@@ -166,7 +174,7 @@ def address_of(name: str, called: Sequence[Row]) -> str | None:
     For a client whose lease has ended, that is its MAC address.
     """
     active = [row for row in called if row["state"] == "leased"]
-    if not active and len({row["mac"] for row in called}) == 1:
+    if called and not active and set(map(device_of, called)) == {called[0]["mac"]}:
         return str(called[0]["mac"])
     called = active or called
     if len(called) > 1:
@@ -203,7 +211,7 @@ def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row
     found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     locations = []
     for row in (*found, *found6):
-        who = row["hostname"] or row["mac"] or row["duid"]
+        who = row.get("label") or row["hostname"] or (row["mac"] or row["duid"] if "duid" in row else device_of(row))
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":
             state = _KEPT if row["state"] == "kept" else row["state"]

@@ -309,6 +309,8 @@ class Map(TypedDict):
 class Binding(TypedDict):
     address: Ipv4
     mac: Annotated[Mac, Keywords(pattern="^([0-9A-F]{2}:){5}[0-9A-F]{2}$")]
+    hardware_type: Annotated[Count, "1 for Ethernet. Beside a client identifier, it is inferred from the address"]
+    hardware_address: Annotated[str | None, 'Of any length, while "mac" has six bytes; null if the client has none']
     client_id: Annotated[str | None, "Client identifier in hexadecimal"]
     block: Annotated[Count, "Block index"]
 

@@ -122,9 +122,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl explain 10.0.0.5\n  ddhcpctl explain 02:00:00:00:00:01\n  ddhcpctl explain printer\n"
         "  ddhcpctl explain 2001:db8:1000::/56",
     )  # fmt: skip
-    explain.add_argument(
-        "subject", metavar="ADDRESS|MAC|NAME", help="an IP address or prefix, a MAC address, a DUID or a full name"
-    )
+    explain.add_argument("subject", metavar="ADDRESS|MAC|NAME", help=CLIENT_HELP)
     top = add("top", commands.top, "show a live, full-screen view", "  ddhcpctl top        q or Ctrl-C ends it")
     top.add_argument(
         "--interval", type=_parse_interval, default=1.0, metavar="SECONDS", help="refresh interval (default 1)"

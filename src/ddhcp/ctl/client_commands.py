@@ -7,8 +7,9 @@ import contextlib
 import sys
 
 from ..console.durations import duration
+from ..control_protocol.client_ids import device_of, read_client_id, read_identifier
 from .change_report import confirmations, difference, print_lines, warnings
-from .client_lookup import ClientLookup
+from .client_lookup import ClientLookup, reserved_device
 from .config_commands import change, read_input
 from .connection import CtlError
 from .daemon_client import Daemon, Object
@@ -66,14 +67,17 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
-    macs = client.devices()
+    macs = client.device()
     mac, address = macs[0], options.address or client.address or client.address6
     settings = _settings(options)
     # Settings alone leave a reserved address as it is, and reserve none for a device that has a dynamic one.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
     if address is None and not has_settings:
         reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
-        address, mac = next(iter(reserved or client.addresses_of(macs)), (None, mac))
+        means_ipv6 = client.duid and client.leases6
+        active = [] if reserved or means_ipv6 else client.active_leases(macs)
+        leases = [(row["address"], row["mac"] if row["mac"] in macs else mac) for row in active]
+        address, mac = next(iter(reserved or leases), (None, mac))
     if address is None and not (options.name or has_settings):
         leased = [row["address"] for row in client.leases6 if row["state"] == "leased"]
         address = min(leased, key=lambda each: "/" in each, default=None)
@@ -102,11 +106,28 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
     address, held = client.address or client.address6, "held" if client.address else "held6"
     if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
         return _report(options, _ask(daemon, options, "unreserve", address=address), f"{address} may be leased again")
-    mac = client.devices(prefer_reservation=True)[0]
+    if key := _entry_without_device(daemon, client):
+        reply = _ask(daemon, options, "set-entry", form="reservation", key=key, remove=True)
+        return _report(options, reply, f"Removed the reservation of {options.subject}.")
+    mac = client.device(prefer_reservation=True)[0]
     reply = _ask(
         daemon, options, "unreserve-host", mac=mac, address=address, subnet=options.subnet, limit=_listed(options)
     )
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
+
+
+def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
+    """Return the key of the client's shared reservation, if that matches by host name or switch port."""
+    hosts = client.reservations or [
+        host
+        for lease in client.active_leases(client.known_device())
+        if lease.get("reserved")
+        for host in daemon.reservations(lease["address"])["hosts"]
+    ]
+    if len(hosts) != 1 or reserved_device(hosts[0]):
+        return None
+    entries = daemon.ask("config-entries", form="reservation", about=hosts[0]["address"] or hosts[0]["name"])["entries"]
+    return entries[0]["key"] if len(entries) == 1 else None
 
 
 def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -136,7 +157,9 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
 def label(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Set or remove the label of a device."""
     client = ClientLookup(daemon, options.subject)
-    device = client.devices()[0]
+    device = client.device()[0]
+    if read_identifier(device) and not daemon.reservations(device)["hosts"]:
+        device = next(map(device_of, client.leases_of(device)), device)  # the table of labels is by MAC address
     subnets = [row["subnets"][0] for row in client.reservations if row.get("subnets")]
     replies = [
         _ask(daemon, options, "reserve-host", mac=device, label=options.text, subnet=each, limit=_listed(options))
@@ -151,14 +174,19 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
     if options.subject is None:
         if options.remove:
             raise CtlError("which device? for example: ddhcpctl deny --remove 02:00:00:00:00:01")
-        rows = daemon.reservations()["denied"]
+        found = daemon.reservations()
+        rows = found["denied"]
         lines = [
             "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this node's file)")))
             for row in rows
         ]
+        lines += [device for host in found["hosts"] if host["deny"] for device in reserved_device(host)]
         return _report(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
-    macs = client.macs()
+    macs = client.hardware()
+    if options.remove and read_identifier(named := client.device()[0]):
+        # The device may have shared its MAC address when it was denied.
+        macs = (named,) if any(host["deny"] for host in daemon.reservations(named)["hosts"]) else macs
     command = "allow" if options.remove else "deny"
     replies = [_ask(daemon, options, command, mac=mac, device_name=client.name) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
@@ -175,11 +203,12 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
     ((address, holder),) = leases.items()
     reply = _ask(daemon, options, "release", address=address, **holder)
-    who = reply["mac"] or reply["duid"]
+    has_mac = (reply["mac"] or "").strip("0:")
+    who = reply["mac"] if has_mac else reply.get("duid", "its client")
     return _report(options, reply, f"{reply['released']} of {who} is released, and free once all replicas agree")
 
 
-def _leases_to_release(client: ClientLookup) -> dict[str, dict[str, str]]:
+def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
     """Return the client's active leases, each with the arguments that name its holder.
 
     A MAC address or name means the IPv4 lease if there is one, as it does for scripts that know no other.
@@ -187,8 +216,10 @@ def _leases_to_release(client: ClientLookup) -> dict[str, dict[str, str]]:
     if address := client.address or client.address6:
         return {address: {}}
     active6 = {row["address"]: {"duid": row["duid"]} for row in client.leases6 if row["state"] == "leased"}
-    macs = [] if client.duid else client.known_macs() if active6 else client.macs()
-    return {address: {"mac": mac} for address, mac in client.addresses_of(macs)} or active6
+    if client.duid and active6:
+        return active6
+    active = client.active_leases(client.known_device() if active6 else client.device())
+    return {row["address"]: {"mac": row["mac"], "client_id": row.get("client_id")} for row in active} or active6
 
 
 def history(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -201,9 +232,21 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     def ask(subject: str) -> Object:
         return daemon.ask("history", subject=subject, at=at, until=until)
 
-    exact = client.address or client.address6 or client.duid
-    replies = [ask(subject) for subject in ([exact] if exact else client.known_macs())]
-    if not exact and not client.mac:
+    def of_device(name: str) -> list[Object]:
+        if read_identifier(name) is None:
+            return [ask(name)]
+        # The history has no client identifiers, so the device's last leases stand for it.
+        found = [_of_holder(ask(lease["address"]), lease) for lease in client.leases_of(name)]
+        return found if read_client_id(name) else [ask(name), *found]
+
+    exact = client.address or client.address6
+    device = () if exact else client.known_device()
+    if device and not client.duid:
+        device = client.hardware()
+    replies = [ask(exact)] if exact else [reply for name in device for reply in of_device(name)]
+    if client.identifier and not replies:
+        raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
+    if not (exact or client.mac or client.identifier):
         with contextlib.suppress(*(CtlError,) if replies else ()):  # version 0.3 takes no name
             replies.append(ask(options.subject))
     rows, rows6 = _periods(replies, "history"), _periods(replies, "history6")
@@ -213,6 +256,11 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     silent = replies[0].get("silent", ())
     warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
     return replies[0] | {"history": rows, "history6": rows6}
+
+
+def _of_holder(reply: Object, lease: Object) -> Object:
+    rows = [x for x in reply["history"] if x["mac"] == lease["mac"] and x.get("hostname") in (None, lease["hostname"])]
+    return reply | {"history": rows}
 
 
 def _periods(replies: list[Object], key: str) -> list[Object]:

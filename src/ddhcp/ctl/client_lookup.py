@@ -1,4 +1,4 @@
-"""Resolves the name, MAC address or IP address by which an operator refers to a client."""
+"""Resolves the name, identifier or address by which an operator refers to a client."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ import math
 from functools import cached_property
 
 from ..console.addresses import read_ipv4, read_mac
+from ..control_protocol import client_ids
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
 
 _MAX_LISTED = 5
+
+Device = tuple[str, ...]  # its MAC addresses, or else one client identifier or DUID, as the daemon's commands take them
 
 
 def _grant_age(row: Object) -> tuple[float, float]:
@@ -21,11 +24,25 @@ def _grant_age(row: Object) -> tuple[float, float]:
     return math.inf if heard_ago_s is None else heard_ago_s, -row["expires_in_s"]
 
 
+def reserved_device(host: Object) -> Device:
+    """Return the device of a reservation; nothing if that matches by name or switch port."""
+    others = (*host.get("duids", ()), *(client_ids.PREFIX + each for each in host.get("client_ids", ())))
+    return tuple(host["macs"]) or others[:1]
+
+
+def _is_neighbour(lease: Object, other: Object) -> bool:
+    """Return whether another lease of a MAC address is that of a further running client, such as a container."""
+    has_same_name = lease["hostname"] and lease["hostname"] == other["hostname"]
+    has_other_id = other.get("client_id") and client_ids.client_id_of(other) != client_ids.client_id_of(lease)
+    return other["state"] == "leased" and bool(has_other_id) and not has_same_name
+
+
 class ClientLookup:
     """Finds a client in the reservations and in the leases of all nodes.
 
     ``address``, ``address6``, ``mac`` or ``duid`` is set if the search text is an IPv4 address, an IPv6 address or
-    prefix, a MAC address or a DUID. ``name`` is set once :meth:`macs` has found the device by a lease with a host name.
+    prefix, a MAC address or a DUID, and ``identifier`` if it is a DUID or a client identifier. ``name`` is set once
+    :meth:`device` has found the device by a lease with a host name.
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
@@ -36,6 +53,7 @@ class ClientLookup:
         mac = None if address or prefix else read_mac(subject)  # 192.168.100.200 also has twelve hexadecimal digits
         self.address6 = None if prefix is None else prefix_text(prefix)
         self.duid = None if duid is None else duid.hex(":")
+        self.identifier = client_ids.read_identifier(subject)
         self.name: str | None = None
         self.address = None if address is None else str(address)
         self.mac = None if mac is None else mac.hex(":").upper()
@@ -48,32 +66,44 @@ class ClientLookup:
     @cached_property
     def reservations(self) -> list[Object]:
         """The client's host reservations, including those from the shared configuration that this node overrides."""
+        if self.identifier:
+            return self._reserved_for(self.identifier)
         found = self._daemon.reservations(self._subject)
         rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
-        if self.address6 or self.duid:
-            given = self.address6 or self.duid
-            return [row for row in rows if given in (row.get("address6"), row.get("prefix"), *row.get("duids", ()))]
+        if self.address6:
+            return [row for row in rows if self.address6 in (row.get("address6"), row.get("prefix"))]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
+    def _reserved_for(self, identifier: bytes) -> list[Object]:
+        text = identifier.hex(":")
+        hosts = self._daemon.reservations(text if read_duid(text) else client_ids.id_text(identifier))["hosts"]
+        return [row for row in hosts if text in (*row.get("duids", ()), *row.get("client_ids", ()))]
+
     def _leases(self, subject: str) -> list[Object]:
-        """Return at least the leases of all nodes that have the client's address, or else this MAC address or name."""
+        """Return at least the leases of all nodes that have the client's address, or else this identifier or name."""
         self._nodes = self._nodes or query_all_nodes(self._daemon)
         if subject == self.address:
             return list(self._daemon.ask("leases", everywhere=True, after=subject, limit=1)["leases"])
         return list(self._daemon.clients_about(subject))
 
-    def addresses_of(self, macs: list[str]) -> list[tuple[str, str]]:
-        """Return address and MAC address of each active lease of these devices, the most recently granted first."""
-        rows = (row for mac in macs for row in self._leases(mac) if row["mac"] == mac)
-        return [(row["address"], row["mac"]) for row in sorted(rows, key=_grant_age) if row["state"] == "leased"]
+    def leases_of(self, name: str) -> list[Object]:
+        """Return the IPv4 leases of a MAC address, client identifier or DUID, of any state."""
+        wanted = client_ids.read_identifier(name)
+        rows = self._leases(name)
+        return [x for x in rows if (wanted in client_ids.identifiers_of(x) if wanted else x["mac"] == name)]
+
+    def active_leases(self, device: Device) -> list[Object]:
+        """Return the active IPv4 leases of a device, the most recently granted first."""
+        rows = (row for name in device for row in self.leases_of(name) if row["state"] == "leased")
+        return sorted(rows, key=_grant_age)
 
     @cached_property
     def leases6(self) -> list[Object]:
         """The DHCPv6 leases of all nodes that the search text refers to, of any state."""
         return [] if self.address else ipv6_leases(self._daemon, self._subject)
 
-    def macs(self, *, prefer_reservation: bool = False) -> list[str]:
-        """Return the MAC addresses of the one matching device. Raises :class:`CtlError` for none or several.
+    def device(self, *, prefer_reservation: bool = False) -> Device:
+        """Return the one matching device. Raises :class:`CtlError` for none or several.
 
         A reserved host name outranks one that a client sent; an address's current holder outranks its reservation.
         """
@@ -82,43 +112,70 @@ class ClientLookup:
             warn_missing(self._nodes)
             raise CtlError(f"no lease or reservation matches {self._subject!r}; give a MAC address (02:00:5e:10:00:01)")
         if len(devices) > 1:
-            listed = ", ".join(f"{macs[0]} ({address})" for macs, address in list(devices.items())[:_MAX_LISTED])
+            listed = ", ".join(f"{each[0]} ({address})" for each, address in list(devices.items())[:_MAX_LISTED])
             raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
-        return list(next(iter(devices)))
+        return next(iter(devices))
 
-    def devices(self, *, prefer_reservation: bool = False) -> list[str]:
-        """Like :meth:`macs`, but return a DUID if that was given, or is all that identifies the device."""
-        if self.duid:
-            return [self.duid]
-        is_reserved_by_duid = self.reservations and not any(row["macs"] for row in self.reservations)
-        if is_reserved_by_duid or not self._devices(prefer_reservation=prefer_reservation):
-            reserved = {duid for row in self.reservations for duid in row.get("duids", ())[:1]}
-            duids = reserved if self.reservations else {row["duid"] for row in self.leases6 if row["duid"]}
-            if len(duids) == 1:
-                return list(duids)
-        return self.macs(prefer_reservation=prefer_reservation)
-
-    def known_macs(self) -> list[str]:
-        """Return the MAC addresses of the matching device; none if there are none or several."""
+    def known_device(self) -> Device:
+        """Return the matching device; nothing if there are none or several."""
         devices = self._devices(prefer_reservation=False)
-        return list(next(iter(devices))) if len(devices) == 1 else []
+        return next(iter(devices)) if len(devices) == 1 else ()
 
-    def _devices(self, *, prefer_reservation: bool) -> dict[tuple[str, ...], str | None]:
+    def hardware(self) -> Device:
+        """Like :meth:`device`, but return its MAC address wherever a lease tells one that no other client uses."""
+        device = self.device()
+        if client_ids.read_identifier(device[0]) is None:
+            return device
+        macs = {self._own_mac(row) for row in self.leases_of(device[0])} or {row["mac"] for row in self.leases6}
+        return tuple(filter(None, macs)) if len(macs) == 1 and all(macs) else device
+
+    def _devices(self, *, prefer_reservation: bool) -> dict[Device, str | None]:
         if self.mac:
             return {(self.mac,): None}
-        devices: dict[tuple[str, ...], str | None]
-        devices = {tuple(row["macs"]): row["address"] for row in self.reservations if row["macs"]}
+        if self.identifier:
+            return {(self._identified(self.identifier),): None}
+        devices = {device: row["address"] for row in self.reservations if (device := reserved_device(row))}
         if not devices or (self.address and not prefer_reservation):
             leases = self._leases(self.address or self._subject)
             rows = [row for row in leases if self._matches(row["address"], [], row["hostname"])]
-            active: dict[tuple[str, ...], str | None]
-            active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
-            devices = active or devices or {(row["mac"],): row["address"] for row in rows}
-            self.name = next((row["hostname"] for row in rows if (row["mac"],) in devices), None)
+            rows = [row for row in rows if row["state"] == "leased"] or ([] if devices else rows)
+            devices = self._holders(rows) or devices
+            self.name = next((row["hostname"] for row in rows), None)
         if not devices:
-            devices = {(row["mac"],): None for row in self.leases6 if row["mac"]}
+            macs = [row["mac"] for row in self.leases6 if row["mac"]]
+            devices = {(each,): None for each in macs or [row["duid"] for row in self.leases6 if row["duid"]]}
         if not devices and not self.address:
             with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
                 mac = self._daemon.ask("explain", subject=self._subject.strip()).get("mac")
                 return {(mac,): None} if mac else {}
         return devices
+
+    def _identified(self, identifier: bytes) -> str:
+        """Say what kind of identifier was given. Plain hexadecimal is a DUID, unless a lease shows otherwise."""
+        for row in self.leases_of(self.duid) if self.duid else ():
+            client_id, duid, _ = client_ids.identifiers_of(row)
+            if identifier != duid:
+                return client_ids.id_text(client_id)
+        return self.duid or client_ids.id_text(identifier)
+
+    def _holders(self, leases: list[Object]) -> dict[Device, str | None]:
+        devices: dict[Device, str | None] = {(client_ids.device_of(row),): row["address"] for row in leases}
+        is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
+        return {(self._holder(leases[0]),): leases[0]["address"]} if is_one_client else devices
+
+    def _holder(self, lease: Object) -> str:
+        """Name a lease's client as its reservation does; else by its MAC address, if that names no other client."""
+        if any(lease["mac"] in host["macs"] for host in self.reservations):
+            return str(lease["mac"])
+        client_id, duid, _ = client_ids.identifiers_of(lease)
+        if self._reserved_for(client_id):
+            return client_ids.id_text(client_id)
+        if duid and self._reserved_for(duid):
+            return duid.hex(":")
+        return self._own_mac(lease) or client_ids.id_text(client_id)
+
+    def _own_mac(self, lease: Object) -> str | None:
+        mac: str = lease["mac"]
+        if client_ids.device_of(lease) != mac:
+            return None
+        return None if any(_is_neighbour(lease, other) for other in self.leases_of(mac)) else mac

@@ -10,7 +10,7 @@ from .commands import Handler
 from .daemon_client import Daemon, Object
 
 AddCommand = Callable[[str, Handler | None, str, str], argparse.ArgumentParser]  # name, handler, summary, examples
-CLIENT_HELP = "a client's name, MAC address, DUID, IP address or prefix"
+CLIENT_HELP = "a client's name, MAC address, DUID, id:CLIENT-ID, IP address or prefix"
 _DRY_RUN_HELP = "validate and show the difference only"
 
 

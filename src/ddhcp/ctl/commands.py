@@ -231,11 +231,12 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
     try:
         found = _request_explanation(daemon, options.subject)
         is_ours = (found.get("lease") or {}).get("state") == "leased"  # then other nodes add nothing
-        nodes = None if is_ours else query_all_nodes(daemon, None if "address" in found or "mac" in found else 6)
+        nodes = None if is_ours else query_all_nodes(daemon, 6 if "address6" in found else None)
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:
-            clients = daemon.clients_about(found["mac"]) if "mac" in found else iter(())
+            device = found.get("mac") or found.get("duid")
+            clients = daemon.clients_about(device) if device else iter(())
         rows = list(filter(about(found), map(with_vendor, clients)))
         found = with_location(found, rows, ipv6_leases(daemon, *ipv6_subjects(options.subject, found, rows)))
         if nodes is not None and not found["clients"] and not found["clients6"]:

@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 from typing import TYPE_CHECKING, Any
 
 from ..console.durations import expiry
+from ..control_protocol.client_ids import PREFIX, device_of
 from .change_report import summary
 from .formatting import (
     Group,
@@ -264,7 +265,17 @@ def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     left = expiry(row["expires_in_s"]) if row["state"] in ("leased", "offered", "kept", "declined") else None
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
     return tuple(
-        map(safe, (row["address"], row["mac"], row["state"], left, where, _called(row.get("label"), row["hostname"])))
+        map(
+            safe,
+            (
+                row["address"],
+                row.get("hardware_address", row["mac"]),
+                row["state"],
+                left,
+                where,
+                _called(row.get("label"), row["hostname"]),
+            ),
+        )
     )
 
 
@@ -300,8 +311,8 @@ def client_cells(row: replies.Lease) -> tuple[str, ...]:
     left = expiry(row["expires_in_s"]) if is_running else row["state"]
     there = duration(row["there_s"] if is_running else None)
     maker = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
-    cells = (row["address"], row.get("label") or row["hostname"] or row["mac"], maker, row["node"], left)
-    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["mac"], there)))
+    cells = (row["address"], row.get("label") or row["hostname"] or device_of(row), maker, row["node"], left)
+    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), there)))
 
 
 _WHY_MISSING = {
@@ -485,15 +496,15 @@ def reservations(found: Object) -> RenderableType:
         result = table("host", "address", "MAC addresses")
         for host in hosts:
             what = _reserved(host)
-            result.add_row(text(host["name"]), text(what), text(", ".join(host["macs"] or host.get("duids", ()))))
+            result.add_row(text(host["name"]), text(what), text(_matched_by(host)))
             _add_settings(result, host)
         parts += [Text("Local reservations:", "bold"), result, Text("")]
-    by_duid = [
-        host | {"mac": host["duids"][0], "name": host["hostname"], "in_force": True}
+    without_mac = [
+        host | {"mac": _matched_by(host), "name": host["hostname"], "in_force": True}
         for host in found["hosts"]
-        if host.get("shared") and host.get("duids") and not host["macs"]
+        if host.get("shared") and not host["macs"]
     ]
-    if shared := [*found.get("shared", ()), *by_duid]:
+    if shared := [*found.get("shared", ()), *without_mac]:
         result = table("device", "address", "name", "")
         for host in shared:
             what = _reserved(host)
@@ -504,6 +515,11 @@ def reservations(found: Object) -> RenderableType:
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
+
+
+def _matched_by(host: Object) -> str:
+    others = [*host.get("duids", ()), *(PREFIX + each for each in host.get("client_ids", ()))]
+    return ", ".join(host["macs"] or others) or "by name or port"
 
 
 def _called(label: str | None, hostname: str | None) -> str | None:

@@ -8,7 +8,7 @@ from ..core.clients.classification.reservations import ReservationIndex
 from ..core.host_table import HostTable
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
-from ..dhcp import Message
+from ..dhcp import Message, keys
 from ..dhcp import constants as c
 
 _DUID_PREFIX = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)
@@ -36,10 +36,9 @@ class HostNames:
         host = self._by_address.get(lease.address)
         if host is not None and host.recognises(lease.identity, lease.chaddr):
             return host.hostname
-        options = {c.OPT_HOSTNAME: lease.hostname}
-        if lease.identity[:1] == b"\0":
-            options[c.OPT_CLIENT_ID] = lease.identity[1:]
-        host = self._hosts.of(Message(chaddr=lease.chaddr, options=options))
+        request = keys.message_of(lease.identity, lease.chaddr)
+        request.options[c.OPT_HOSTNAME] = lease.hostname
+        host = self._hosts.of(request)
         return host.hostname if host is not None else b""
 
     def _configured6(self, hosts: ReservationIndex, lease: StoredLease) -> bytes:

@@ -101,6 +101,11 @@ class SubnetInspection(Component):
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
         return [self._view(x, reserved[x.scope]) for x in ordered if x.used or not self.reach.is_abandoned(x.scope)]
 
+    def view_at(self, address: Address, now: float) -> SubnetView | None:
+        """Describe the subnet of an address, without counting its reservations."""
+        network = self.network_at(address)
+        return next((self._view(each, 0) for each in self.usage(now) if each.network == network), None)
+
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
         context, plan, links = self._context, self._leases.plan, self._policies.links
         subnet, address = plan.subnet(usage.scope), plan.address_in(usage.scope)

@@ -110,7 +110,10 @@ class Inspection(Component):
     def client_address(self, node: NodeIdentity) -> str:
         """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""
         if node == self._context.address:
-            return next((dotted(link.address) for link in self._policies.links.values() if link.address), "")
+            links = [self._policies.links[name] for name in sorted(self._policies.links)]  # eth0 before its VLANs
+            partners = [peer.partner_address for peer in self._peers.partners.values()]
+            shared = [x for x in links if any(not (x.address ^ each) >> (32 - x.prefix_len) for each in partners)]
+            return next((dotted(link.address) for link in shared + links if link.address), "")
         peer = self._peers.get(node)
         return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
 
@@ -254,6 +257,11 @@ class Inspection(Component):
         """Return the latest binding of a client by its chaddr (16 bytes)."""
         lease = self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
+
+    def record_of(self, chaddr: bytes) -> StoredLease | None:
+        """Return the latest binding of a client by its chaddr, or its replica."""
+        lease = self._leases.of(b"", chaddr)
+        return lease.stored() if lease is not None else None
 
     def hostname_of(self, chaddr: bytes) -> bytes:
         """Return the host name in a client's latest binding or its replica, or b""."""

@@ -11,6 +11,7 @@ from typing import Any, Final
 from ...core import Node
 from ...core.policy import Network, Reservation
 from ...core.state.address_plan import AddressPlan
+from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ...settings import dhcp, schema
 from ..runtime.deferred import Deferred, both, settled
@@ -95,7 +96,7 @@ class _Entitlement:
 def _is_for(reservation: Reservation, mac: bytes, row: Row) -> bool:
     if bytes.fromhex(row.get("duid", "").replace(":", "")) in reservation.duids:
         return True
-    return reservation.recognises(b"\0" + bytes.fromhex(row.get("client_id") or ""), mac)
+    return reservation.recognises(keys.for_client_id(bytes.fromhex(row.get("client_id") or "")), mac)
 
 
 class AffectedClients:

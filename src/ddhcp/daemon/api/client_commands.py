@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
+from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_duid
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
@@ -53,12 +54,14 @@ class ClientCommands:
         label, only = label_argument(arguments), arguments.get("only")
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
             raise RequestError(f"{mac_text(host.mac)} has a reservation in this node's own file already", "conflict")
-        device_name = "" if host.name or label or host.is_duid else self._device_name(host.mac, arguments)
+        device_name = "" if host.name or label or not host.has_mac else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
             address = Address(int(host.address))
             taken = self._node.config.policy.hosts.by_address.get(address)
-            if taken is not None and {host.mac, old_mac}.isdisjoint(taken.hardware_addresses):
+            if taken is not None and {host.mac, old_mac}.isdisjoint(
+                (*taken.hardware_addresses, *taken.duids, *taken.client_ids)
+            ):
                 raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
             lease = self._cluster.find_lease(address, self._clock())
 
@@ -72,15 +75,17 @@ class ClientCommands:
             is_empty = not (host.address or host.name or host.options or any(host.values.values()) or only)
             if not is_empty or (exists and not host.replaces):
                 changes = self._changes(shared, [host], [label])[0]
-            elif label is not None and not exists and not host.is_duid:
+            elif label is not None and not exists and host.has_mac:
                 changes = labels.give(shared, {host.mac: label})
+            elif label is not None and not exists:
+                raise RequestError("a device without a MAC address has its label in its reservation; reserve it first")
             else:
                 raise RequestError('give an "address" or a "name" to reserve')
             return {**labels.remember(shared, host.mac, "" if label is not None else device_name), **changes}
 
         def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
             answer, found = results
-            blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
+            blocker = _lease_row(found[1]) if found and not _is_named(found[1], host.mac) else None
             return answer | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
@@ -98,7 +103,7 @@ class ClientCommands:
         for host, label in zip(hosts, given, strict=True):
             text = labels.label_of(shared, host.mac) if label is None else label
             if text is not None:
-                inside, outside = (text, "") if is_strict or host.is_duid else ("", text)
+                inside, outside = (text, "") if is_strict or not host.has_mac else ("", text)
                 host, apart[host.mac] = replace(host, values={**host.values, dhcp.NAME.name: inside}), outside
             labelled.append(host)
         devices = (device for host in hosts for device in (host.mac, host.old_mac))
@@ -151,7 +156,7 @@ class ClientCommands:
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
-        mac, address, subnet = device_argument(arguments), reserved_argument(arguments), subnet_argument(arguments)
+        mac, address, subnet = device_argument(arguments)[0], reserved_argument(arguments), subnet_argument(arguments)
         address = self._hosts.as_reserved(address) if isinstance(address, IPv6Address) else address
         shown = arguments["limit"]
 
@@ -164,28 +169,33 @@ class ClientCommands:
         return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows(0, shown)})
 
     def deny(self, arguments: Arguments) -> Deferred[Answer]:
-        """Add a device to the shared deny list."""
-        mac = mac_argument(arguments, "mac")
+        """Add a device to the shared deny list. That list has MAC addresses only, so a reservation denies others."""
+        mac, kind = device_argument(arguments)
+        if kind != dhcp.HOST_MAC.name:
+            host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True})
+            return self._config.change(lambda shared: self._changes(shared, [host], [None])[0], arguments)
         key, name = DENY + mac.hex(":"), self._device_name(mac, arguments)
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device from the shared deny list."""
-        mac, current = mac_argument(arguments, "mac"), self._config.manager.effective
+        (mac, kind), current = device_argument(arguments), self._config.manager.effective
+        if kind != dhcp.HOST_MAC.name and edits.allow(self._entries_of(current.shared, mac), mac):
+            return self._config.change(lambda shared: edits.allow(self._entries_of(shared, mac), mac), arguments)
         key = DENY + mac.hex(":")
         if key in current.shared.values:
             return self._config.change(lambda shared: {key: None}, arguments)
         if mac in current.local[dhcp.DENY]:
             source = current.local.source(dhcp.DENY)
             raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")
-        raise RequestError(f"{mac_text(mac)} is not on the deny list", "not-found")
+        raise RequestError(f"{_subject(mac, None)} is not on the deny list", "not-found")
 
     def release(self, arguments: Arguments) -> Deferred[Answer]:
         """Release a lease on the node that holds it. Any ``mac``, ``client_id`` and ``duid`` must match the client."""
         address, text = leasable_argument(self._node, arguments)
         duid = arguments.get("duid", "")
         mac = mac_argument(arguments, "mac") if arguments.get("mac", "") else None
-        client_id = arguments["client_id"].lower() if "client_id" in arguments else None
+        client_id = arguments["client_id"].lower().replace(":", "") if "client_id" in arguments else None
 
         def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
             if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
@@ -193,7 +203,7 @@ class ClientCommands:
             holder, client = found
             if address < FIRST_SLOT:
                 who = mac_text(client.mac)
-                is_meant = mac in (None, client.mac) and client_id in (None, client.client_id.hex())
+                is_meant = mac in (None, client.mac) and (client_id is None or _has_client_id(client, client_id))
             else:
                 held, who = client.binding, client.binding.duid.hex(":")
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
@@ -207,9 +217,10 @@ class ClientCommands:
         return self._cluster.find_lease(address, self._clock()).chain(end)
 
     def _released(self, holder: NodeIdentity, client: Client, *, is_done: bool) -> Deferred[Answer]:
-        name = self._node.inspect.name_of(holder)
         if not is_done:
-            raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
+            raise RequestError(
+                f"{node_text(self._node.inspect, holder)} did not confirm; release the lease there", "conflict"
+            )
         (self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6).forget(
             client.address
         )
@@ -222,6 +233,18 @@ def _subject(device: bytes, subnet: edits.Network | None) -> str:
 
 def _not_reserved(device: bytes, subnet: edits.Network | None) -> RequestError:
     return RequestError(f"{_subject(device, subnet)} has no shared reservation", "not-found")
+
+
+def _has_client_id(client: Client, digits: str) -> bool:
+    """The usual identifier, which repeats hardware type and address, counts as none: older nodes do not report it."""
+    reported = client.client_id.hex()
+    if bool(digits) == bool(reported):
+        return digits == reported
+    return any(client.mac) and (digits or reported)[2:].startswith(client.mac.hex())
+
+
+def _is_named(client: Client, device: bytes) -> bool:
+    return device in client_ids.identifiers(client.client_id, client.mac) or _has_client_id(client, device.hex())
 
 
 def _released_fields(client: Client) -> Answer:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool
 from ...core.ipv6.binding import Binding6
@@ -14,6 +15,8 @@ from ...core.ipv6.holder import holds
 from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
 from ...core.views import Sighting
+from ...dhcp import keys
+from ...dhcp.constants import CHADDR_SIZE
 from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_query import ReportedLease
@@ -56,7 +59,7 @@ class ClientList:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
         ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
-        ``about``: return only the clients of the page that have this MAC address or host name, which is as fast.
+        ``about``: return only the clients of the page that have this identifier or host name, which is as fast.
             For IPv6 it may also be a DUID, or an address or prefix that the lease contains.
         ``up_to``: return the DHCPv6 leases up to this address, and the number of the others as ``left_out``.
         """
@@ -99,6 +102,8 @@ class ClientList:
         return page
 
     def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
+        if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):
+            return lambda client: identifier in self._identifiers(client)
         mac, wanted, names = read_mac(subject), subject.strip().lower(), self._leases.names()
 
         def matches(client: StoredLease | ReportedLease) -> bool:
@@ -138,13 +143,32 @@ class ClientList:
         if isinstance(client, StoredLease):
             return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
         x, reported_at = client.client, client.at
-        identity = b"\0" + x.client_id if x.client_id else b"\1"
-        lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, reported_at + x.left_s)
+        lease = StoredLease(x.address, *self._holder(client), x.state, reported_at + x.left_s)
         lease.ipv6 = x.binding if self._ipv6 else None
         seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
+
+    def _holder(self, client: StoredLease | ReportedLease) -> tuple[bytes, bytes]:
+        """Return a client's key and chaddr. A report has only six bytes of the latter, so a replica knows more."""
+        if isinstance(client, StoredLease):
+            return client.identity, client.chaddr
+        told = client.client
+        replica = self._node.inspect.record(told.address)
+        if (
+            replica
+            and replica.chaddr.startswith(told.mac)
+            and told.client_id in (b"", keys.client_id(replica.identity))
+        ):
+            return replica.identity, replica.chaddr
+        key = keys.for_client_id(told.client_id) if told.client_id else keys.for_chaddr(told.mac)
+        return key, told.mac.ljust(CHADDR_SIZE, b"\0")
+
+    def _identifiers(self, client: StoredLease | ReportedLease) -> tuple[bytes, ...]:
+        key, chaddr = self._holder(client)
+        hardware_type, hardware = keys.hardware(key, chaddr)
+        return client_ids.identifiers(keys.client_id(key) or bytes((hardware_type,)) + hardware, hardware)
 
     def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""

@@ -42,7 +42,7 @@ from .check import Check
 from .client_commands import ClientCommands
 from .client_list import ClientList
 from .config_commands import ConfigCommands
-from .explain import explain_address, explain_client
+from .explain import explain_address, explain_client, known_lease, with_block
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
 from .findings import FAILING
 from .forms.commands import list_entries, set_entry
@@ -479,7 +479,9 @@ class Api:
         if chaddr is not None:
             explained = explain_client(self._node, self._pool, chaddr, now, self._leases_of_node.row)
             explained["because"] += self._hosts.explain(chaddr, now)
-            return self._explainer6.with_device(explained, chaddr) if has_ipv6 else explained
+            explained = self._explainer6.with_device(explained, chaddr) if has_ipv6 else explained
+            lease = known_lease(self._node.inspect, chaddr)
+            return explained if lease is None else with_block(explained, self._node, lease.address, now)
         if has_ipv6 and (named := self._explainer6.called(subject)) is not None:
             return named
         try:
@@ -490,7 +492,9 @@ class Api:
             ) from None
         explained = explain_address(self._node, self._pool, address, now, self._leases_of_node.row)
         lease = self._node.inspect.record(address) if has_ipv6 and address < FIRST_SLOT else None
-        return self._explainer6.with_holder(explained, lease.chaddr) if lease and lease.state == "leased" else explained
+        if lease and lease.state == "leased":
+            explained = self._explainer6.with_holder(explained, lease.chaddr)
+        return with_block(explained, self._node, address, now)
 
     def _reserved_device(self, name: str) -> bytes | None:
         """Return the MAC address reserved under ``name``, preferring one with a local lease."""

@@ -67,7 +67,7 @@ def _checked(request: Arguments, name: str, schema: Schema) -> object:
 
 LIMIT: Final = integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE)
 STATE: Final = string("Only leases in this state", enum=list(LEASE_STATES))
-DEVICE: Final = {"mac": string("MAC address or DUID", maxLength=MAX_SUBJECT)}
+DEVICE: Final = {"mac": string('MAC address, DUID, or "id:" and a client identifier', maxLength=MAX_SUBJECT)}
 DRY_RUN: Final = {"dry_run": boolean("Only validate, and report the changes", default=False)}
 EDIT: Final = {
     "base_version": unsigned("Refuse the change unless this is the current version", maximum=MAX_NUMBER),
@@ -75,7 +75,6 @@ EDIT: Final = {
 }
 _ALL = LIMIT | {"default": MAX_PAGE}
 _ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
-_MAC = {"mac": string("MAC address")}
 _CODE = {"code": integer("DHCP option code", minimum=MIN_OPTION_CODE, maximum=MAX_OPTION_CODE)}
 _SUBJECT = {
     "subject": string(
@@ -189,8 +188,8 @@ COMMANDS: Final[Mapping[str, Command]] = {
         socket_only=_LISTED,
     ),
     "import-hosts": Command("Change", {"hosts": array(mapping("The arguments of reserve-host")), **EDIT}),
-    "deny": Command("Change", _MAC | EDIT, socket_only=_DEVICE_NAME),
-    "allow": Command("Change", _MAC | EDIT),
+    "deny": Command("Change", DEVICE | EDIT, socket_only=_DEVICE_NAME),
+    "allow": Command("Change", DEVICE | EDIT),
     "subnets": Command("Subnets"),
     "subnet-settings": Command("SubnetSettings", _NETWORK, required=("network",)),
     "set-subnet": Command(

@@ -19,7 +19,7 @@ from ...core.views import BlockView, Totals
 from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
-from .rows import address_text, block_row, mac_text, node_text
+from .rows import address_text, block_row, holder_text, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], Mapping[str, object]]
 
@@ -105,7 +105,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     inspect = node.inspect
     block, lease = inspect.block(index, now), inspect.lease(address)
     reserved = inspect.is_reserved(address)
-    because = [*_describe_block(pool, index, block, inspect.totals())]
+    known = lease or _running(inspect.record(address))
+    because = []
     host = node.config.policy.hosts.by_address.get(address)
     if host is not None:
         who = "This swarm" if host.is_shared else "The configuration"
@@ -116,10 +117,11 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
     elif reserved:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
-    elif lease is not None:
-        because += _describe_lease_and_location(lease, inspect, now)
+    elif known is not None:
+        because += _describe_lease_and_location(known, inspect, now)
     elif block is not None and block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
+    because += _describe_subnet(node, address, now)
     decisions = decisions_for_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,
@@ -138,15 +140,12 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     decision = decisions[-1] if decisions else None
     because = [describe_decision(_decision_row(chaddr, decision, now))] if decision is not None else []
     is_denied = decision is not None and decision.reason in _DENIALS
-    block: BlockView | None = None
+    block = inspect.block_at(lease.address, now) if lease is not None else None
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
-    if lease is not None:
-        because += _describe_lease_and_location(lease, inspect, now)
-        index = pool.index_of(lease.address)
-        block = inspect.block(index, now)
-        because += _describe_block(pool, index, block, inspect.totals())
+    if (known := known_lease(inspect, chaddr)) is not None:
+        because += _describe_lease_and_location(known, inspect, now) + _describe_subnet(node, known.address, now)
     else:
-        if_nowhere.append(f"This node has no lease of {mac_text(chaddr)} in its own blocks.")
+        if_nowhere.append(f"This node has no lease of {mac_text(chaddr)}.")
         if not is_denied:
             wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
             if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
@@ -165,10 +164,29 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     }
 
 
+def known_lease(inspect: Inspection, chaddr: bytes) -> StoredLease | None:
+    """Return a client's latest lease on this node, or else the replica of its running one."""
+    return inspect.lease_of(chaddr) or _running(inspect.record_of(chaddr))
+
+
+def _running(lease: StoredLease | None) -> StoredLease | None:
+    return lease if lease is not None and lease.state == "leased" else None
+
+
+def _describe_subnet(node: Node, address: Address, now: float) -> list[str]:
+    subnet = node.subnets.view_at(address, now)
+    if subnet is None:
+        return []
+    network, servers = str(subnet.usage.network), [node_text(node.inspect, each) for each in subnet.servers]
+    name = "" if subnet.name in ("", network) else f" ({subnet.name})"
+    served = f", served by {listed(servers)}" if servers else ""
+    return [f"The address is in subnet {network}{name}{served}."]
+
+
 def decisions_for_address(node: Node, address: Address, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
-    if lease is not None:
+    if lease is not None and lease.chaddr != keys.NO_CHADDR:
         of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))
         found = {*found, *of_holder}
     return sorted(found, key=lambda each: each[1].at)
@@ -210,14 +228,19 @@ def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTC
     return f"{text}: {row['why']}." if row["why"] else f"{text}."
 
 
-def _describe_block(pool: Pool, index: BlockIndex, block: BlockView | None, totals: Totals) -> list[str]:
-    sentences = _describe_claim(pool, index, block, totals)
+def with_block(explained: dict[str, Any], node: Node, address: Address, now: float) -> dict[str, Any]:
+    """End an explanation with the block of its address, which matters least to most operators."""
+    pool = node.subnets.pool
+    if address not in pool:
+        return explained
+    block = node.inspect.block_at(address, now)
+    sentences = _describe_claim(pool, pool.index_of(address), block, node.inspect)
     if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
         sentences.append(f"In this block the node is {block.service}: {block.meaning}.")
-    return sentences
+    return explained | {"because": explained["because"] + sentences}
 
 
-def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, totals: Totals) -> list[str]:
+def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, inspect: Inspection) -> list[str]:
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
@@ -228,10 +251,11 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, tota
                 return [f"{name} is ours, but the claim has expired and must be refreshed."]
             return [f"{name} is ours: this node announces it, and the claim lasts another {duration(block.timeout_s)}."]
         case BlockState.CLAIMED:
+            where = inspect.client_address(block.owner_address) or address_text(block.owner_address)
             return [
-                f"{name} belongs to node {block.owner_name or block.owner.hex()} at "
-                f"{address_text(block.owner_address)} for another {duration(block.timeout_s)}. That node and its "
-                "replicas manage the leases; other nodes forward requests to them."
+                f"{name} belongs to node {block.owner_name or block.owner.hex()} at {where} for another "
+                f"{duration(block.timeout_s)}. That node and its replicas manage the leases; other nodes forward "
+                "requests to them."
             ]
         case BlockState.CLAIMING:
             return [
@@ -244,7 +268,7 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, tota
 
 
 def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
-    return describe_lease(lease, dotted(lease.address), mac_text(lease.chaddr), inspect, now)
+    return describe_lease(lease, dotted(lease.address), holder_text(lease), inspect, now)
 
 
 def describe_lease(lease: StoredLease, address: str, who: str, inspect: Inspection, now: float) -> list[str]:
@@ -253,7 +277,9 @@ def describe_lease(lease: StoredLease, address: str, who: str, inspect: Inspecti
     place = inspect.place(lease.address)
     if not place or lease.state != "leased":
         return [state]
-    where = node_text(inspect.name_of(place), place)
+    where = node_text(inspect, place)
+    if inspect.client_address(place):  # a partner is on the same network
+        return [state, f"The client was last served by {where}."]
     return [state, f"The client was last seen on the network of {where}."]
 
 
@@ -263,7 +289,8 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
     match lease.state:
         case "leased":
             others = "; other clients get a NAK" if lease.address < FIRST_SLOT else ""
-            return f"{address} is leased to {who} for another {left}{others}."
+            term = "without expiry" if is_endless(left_s) else f"for another {left}"
+            return f"{address} is leased to {who} {term}{others}."
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept":

@@ -6,6 +6,7 @@ import json
 from ipaddress import IPv4Address, IPv6Network, ip_network
 from typing import Final
 
+from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...settings import dhcp
 from ...settings.addresses6 import is_ipv6
@@ -14,20 +15,20 @@ from ...settings.options import is_option
 from ...settings.value_types import MAX_TEXT, BadValue, excerpt
 from ..shared_config.edits import HostEdit, Network, Reserved
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, mac_argument, string_argument
-from .rows import ETHERNET_SIZE, HOST_FIELDS
+from .rows import HOST_FIELDS
 
 _EMPTY: Final[tuple[object, ...]] = ("", [], {})
 
 
 def host_argument(arguments: Arguments) -> HostEdit:
     """Read a device with its address, host name, subnet, boot settings, classes and options."""
-    device, name = device_argument(arguments), string_argument(arguments, "name", MAX_TEXT)
+    (device, kind), name = device_argument(arguments), string_argument(arguments, "name", MAX_TEXT)
     address, subnet = reserved_argument(arguments), subnet_argument(arguments)
     is_comparable = address and subnet and address.version == subnet.version and not isinstance(address, IPv6Network)
     if is_comparable and subnet and address not in subnet:
         raise RequestError(f"{address} is not in the subnet {subnet}")
     return HostEdit(
-        device, address, name, is_duid=len(device) != ETHERNET_SIZE, subnet=subnet, values=_values(arguments),
+        device, address, name, kind=kind, subnet=subnet, values=_values(arguments),
         options=_options(arguments),
     )  # fmt: skip
 
@@ -69,9 +70,14 @@ def label_argument(arguments: Arguments) -> str | None:
         raise RequestError(str(error)) from None
 
 
-def device_argument(arguments: Arguments) -> bytes:
-    """Read the argument ``mac`` of a reservation, which may also be a DUID."""
-    return read_duid(string_argument(arguments, "mac", MAX_SUBJECT)) or mac_argument(arguments, "mac")
+def device_argument(arguments: Arguments) -> tuple[bytes, str]:
+    """Read the argument ``mac``, which may also be a DUID or client identifier. Also returns its key in a table."""
+    given = string_argument(arguments, "mac", MAX_SUBJECT)
+    if client_id := client_ids.read_client_id(given):
+        return client_id, dhcp.HOST_CLIENT_ID.name
+    if duid := read_duid(given):
+        return duid, dhcp.HOST_DUID.name
+    return mac_argument(arguments, "mac"), dhcp.HOST_MAC.name
 
 
 def subnet_argument(arguments: Arguments) -> Network | None:

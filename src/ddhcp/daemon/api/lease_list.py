@@ -6,10 +6,12 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ...control_protocol import client_ids
 from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
 from ...core.host_table import HostTable
 from ...core.records import StoredLease
+from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
@@ -55,8 +57,7 @@ class LeaseList:
         self, first: int, limit: int, *, search: str, state: str, copies: bool, ipv6: bool = False
     ) -> tuple[list[replies.AnyLease], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
-        text = search.strip().lower()
-        wanted = self._ipv6_filter(text, state) if ipv6 else _build_filter(text, state, self.names())
+        wanted = self._ipv6_filter(search.strip(), state) if ipv6 else _build_filter(search, state, self.names())
         found, following = self._node.inspect.leases(first, limit, wanted, copies=copies, ipv6=ipv6)
         return self._rows(found, is_replica=copies), following
 
@@ -69,17 +70,20 @@ class LeaseList:
         return lambda lease: state in ("", lease.state) and (not text or has_text(lease))
 
 
-def _build_filter(text: str, state: str, names: HostNames) -> LeaseFilter | None:
+def _build_filter(search: str, state: str, names: HostNames) -> LeaseFilter | None:
     """Build a lease filter for a state and search text, or return None to match all.
 
     A search scans every lease, so it tests only the fields (IP, MAC, name) that could contain the text.
     """
+    text = search.strip().lower()
     tests: list[LeaseFilter] = []
     if text and not text.strip("0123456789."):
         tests.append(lambda lease: text in dotted(lease.address))
     digits = re.sub(r"[:\-]", "", text)
     if len(digits) >= 2 and not digits.strip("0123456789abcdef"):
         tests.append(lambda lease: digits in lease.chaddr[:ETHERNET_SIZE].hex())
+    if identifier := client_ids.read_identifier(search):
+        tests.append(lambda lease: identifier in keys.client_id(lease.identity) or lease.chaddr.startswith(identifier))
     if text:
         tests.append(_name_filter(text, names))
 

@@ -7,9 +7,11 @@ from ipaddress import IPv6Address
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration
+from ...control_protocol import client_ids
 from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
-from ...control_protocol.ipv6_subjects import read_duid, read_prefix
+from ...control_protocol.ipv6_subjects import read_prefix
 from ...core import Node, dotted
+from ...core.host_table import CLIENT_ID, DUID
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp.constants import CHADDR_SIZE
@@ -46,8 +48,8 @@ class ReservationList:
             given = Prefix(int(found.network_address), found.prefixlen)
             firsts = (given.first, int(self.as_reserved(found.network_address)))
             return [x for x in self._node.reservations() if x.address6 in firsts or given == x.prefix6]
-        if (duid := read_duid(subject)) is not None:
-            return [host for host in self._node.reservations() if duid in host.duids]
+        if identifier := client_ids.read_identifier(subject):
+            return self._identified(identifier, identifier)
         address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
         hosts = self._node.config.policy.hosts
         if address is not None:
@@ -61,6 +63,10 @@ class ReservationList:
             if mac in host.hardware_addresses
             or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
         ]
+
+    def _identified(self, client_id: bytes, duid: bytes) -> list[Reservation]:
+        hosts = self._node.config.policy.hosts.by_identifier
+        return [*hosts.get(CLIENT_ID + client_id, ()), *hosts.get(DUID + duid, ())]
 
     def row(self, host: Reservation) -> Answer:
         """Convert a reservation in force to an API row."""
@@ -95,8 +101,12 @@ class ReservationList:
 
     def with_labels(self, page: replies.Leases) -> replies.Leases:
         """Add the devices' labels to a page of leases."""
+        has_identifiers = bool(self._node.config.policy.hosts.special)
         for row in page["leases"]:
-            row["label"] = self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
+            is_by_id = has_identifiers and "client_id" in row
+            hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
+            own = next(filter(None, map(_label, hosts)), None)
+            row["label"] = own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
         return page
 
     def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[Answer]:

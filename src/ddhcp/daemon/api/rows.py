@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, Any, Final
 
+from ...control_protocol import client_ids
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...core import Pool, dotted
 from ...core.identity import peer
@@ -17,6 +18,7 @@ from ...core.policy import Reservation
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting
+from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Setting, dhcp
 from ...settings.addresses import read_mac
@@ -40,9 +42,10 @@ def address_text(address: bytes) -> str | None:
     return None if address == UNKNOWN or not address else peer.address_text(address)
 
 
-def node_text(name: str, address: NodeIdentity) -> str:
-    """Format a node's name and inter-server link address for display."""
-    return f"{name} ({address_text(address)})" if name else f"the node at {address_text(address)}"
+def node_text(inspect: Inspection, node: NodeIdentity) -> str:
+    """Format a node's name with its IPv4 address, or else with its address on the server link."""
+    name, address = inspect.name_of(node), inspect.client_address(node) or address_text(node)
+    return f"{name} ({address})" if name else f"the node at {address}"
 
 
 def mac_text(chaddr: bytes) -> str:
@@ -61,9 +64,14 @@ def hostname_text(hostname: bytes) -> str | None:
     return hostname.decode("utf-8", "backslashreplace") or None
 
 
-def client_id_text(lease: StoredLease) -> str:
-    """The client identifier of a lease's holder in hexadecimal, "" if it sends none."""
-    return lease.identity[1:].hex() if lease.identity[:1] == b"\0" else ""
+def holder_text(lease: StoredLease) -> str:
+    """Name the client of an IPv4 lease by its hardware address or, if it has none, by its identifier."""
+    hardware, client_id = keys.hardware(lease.identity, lease.chaddr)[1], keys.client_id(lease.identity)
+    return (
+        client_ids.id_text(client_id)
+        if client_id and not hardware
+        else hardware.hex(":").upper() or mac_text(lease.chaddr)
+    )
 
 
 def block_row(block: BlockView, pool: Pool) -> replies.Block:
@@ -126,10 +134,13 @@ def lease_row(
 
 
 def _ipv4_fields(lease: StoredLease, pool: Pool) -> replies.Binding:
+    hardware_type, hardware = keys.hardware(lease.identity, lease.chaddr)
     return {
         "address": dotted(lease.address),
         "mac": mac_text(lease.chaddr),
-        "client_id": client_id_text(lease) or None,
+        "hardware_type": hardware_type,
+        "hardware_address": hardware.hex(":").upper() or None,
+        "client_id": keys.client_id(lease.identity).hex() or None,
         "block": pool.index_of(lease.address),
     }
 

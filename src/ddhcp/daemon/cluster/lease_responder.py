@@ -10,6 +10,7 @@ from ...core import Node
 from ...core.ipv6.holder import holder_key
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
+from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ..host_names import HostNames
 from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
@@ -52,7 +53,7 @@ class LeaseResponder:
     def _client(self, lease: StoredLease, now: float) -> Client:
         seen = self._node.inspect.sighting(lease.address)
         left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))
-        client_id = lease.identity[1:] if lease.identity[:1] == b"\0" else b""
+        client_id = keys.client_id(lease.identity)
         if lease.address >= FIRST_SLOT:
             x = self._node.inspect.slots.binding(lease)
             client_id = holder_key(x.mac, x.address, x.length, x.duid) + x.iaid.to_bytes(4, "big")

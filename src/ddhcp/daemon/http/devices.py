@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Final
 
+from ...control_protocol import client_ids
 from ...control_protocol.client_search import address_order, folded, less_complete, matcher
 from ...control_protocol.vendors import vendor_of
 from ..api.commands import API_VERSION
@@ -48,6 +49,10 @@ class _Device:
     def is_denied(self) -> bool:
         return self.denial is not None or any(each["deny"] for each in self.hosts)
 
+    @property
+    def mac(self) -> object:
+        return None if self.id.startswith(client_ids.PREFIX) else self.first("mac")
+
     def first(self, name: str) -> object:
         return next((row[name] for row in self.rows if row.get(name)), None)
 
@@ -56,11 +61,12 @@ class _Device:
         return min((each["heard_ago_s"] for each in self.leases if each["heard_ago_s"] is not None), default=None)
 
     def as_json(self) -> Object:
-        current, mac = self.current, self.first("mac")
+        current, mac = self.current, self.mac
         state = current[0]["state"] if current else "reserved" if self.hosts else "ended" if self.leases else "unknown"
         return {
             "id": self.id,
-            **{name: self.first(name) for name in ("mac", "duid", "label", "hostname", "node", "why_not")},
+            **{name: self.first(name) for name in ("duid", "label", "hostname", "node", "why_not")},
+            "mac": mac,
             "maker": vendor_of(str(mac)) if mac else None,
             "state": "denied" if self.is_denied else state,
             "addresses": [each["address"] for each in self.addresses],
@@ -92,7 +98,7 @@ ORDERS: Final[dict[str, Callable[[_Device], float | str | None]]] = {
 
 
 class _Devices(dict[str, _Device]):
-    """Devices by MAC address, or else by DUID, up to :data:`MAX_DEVICES`."""
+    """Devices by MAC address, or else by DUID or client identifier, up to :data:`MAX_DEVICES`."""
 
     is_truncated = False
 
@@ -103,9 +109,12 @@ class _Devices(dict[str, _Device]):
         return self.get(key) or self.setdefault(key, _Device(key))
 
     def add_reservations(self, page: Object) -> None:
-        by_duid = {row["duid"]: each.id for each in self.values() for row in each.leases if "duid" in row}
+        has_identifiers = any(host["duids"] or host["client_ids"] for host in page["hosts"])
+        leases = ((row, each.id) for each in self.values() for row in each.leases) if has_identifiers else ()
+        by_identifier = {name: device for row, device in leases for name in _identifiers(row)}
         for host in page["hosts"]:
-            keys = {*host["macs"], *(by_duid.get(duid, duid) for duid in host["duids"])}
+            keys = {*host["macs"], *(by_identifier.get(duid, duid) for duid in host["duids"])}
+            keys.update(filter(None, (by_identifier.get(client_ids.PREFIX + each) for each in host["client_ids"])))
             # A host that is matched otherwise, such as by its switch port, is known by its address.
             for key in keys or [host["address"] or host["address6"] or host["prefix"] or host["name"]]:
                 mac, duid = key if key in host["macs"] else None, next(iter(host["duids"]), None)
@@ -114,6 +123,18 @@ class _Devices(dict[str, _Device]):
             self.of(host["mac"]).hosts += _host_rows(host | {"hostname": host["name"]}, host["mac"], None)
         for denial in page["denied"]:
             self.of(denial["mac"]).denial = denial | {"hostname": denial["name"]}
+
+
+def _key(lease: Object) -> str:
+    return lease["mac"] or lease["duid"] if "duid" in lease else client_ids.device_of(lease)
+
+
+def _identifiers(lease: Object) -> list[str]:
+    """Return the DUID and the client identifier of a lease, as reservations list them."""
+    if "duid" in lease:
+        return [lease["duid"]]
+    client_id, duid, _ = client_ids.identifiers_of(lease)
+    return [client_ids.id_text(client_id), *([duid.hex(":")] if duid else [])]
 
 
 def _host_rows(host: Object, mac: str | None, duid: str | None) -> list[Object]:
@@ -132,13 +153,17 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
         async for answer in queries.swarm_leases(family, quick=quick, about=about):
             replied, count = answer["nodes"], count + len(answer["leases"])
             for row in answer["leases"]:
-                devices.of(row["mac"] or row["duid"]).leases.append(row)
+                devices.of(_key(row)).leases.append(row)
             if quick and count >= ROWS_PER_STEP:
                 break
         nodes = less_complete(nodes, replied)
     found: Object = {"hosts": [], "shared": [], "denied": []}
-    subjects = {about, *(row.get("duid") for each in devices.values() for row in each.leases)} - {None}
-    for subject in subjects if about else [None]:
+    subjects = (
+        {about, *(x for each in devices.values() for row in each.leases for x in _identifiers(row))}
+        if about
+        else {None}
+    )
+    for subject in subjects:
         skip: int | None = 0
         while skip is not None:
             page = await queries.command("reservations", skip=skip, limit=ROWS_PER_STEP, about=subject)
@@ -189,10 +214,10 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     explained = await queries.explain(subject)
     leases = [*explained["clients"], *explained["clients6"]]
     holder: Object = next((row for row in leases if row["state"] == "leased"), {})
-    key = explained.get("mac") or holder.get("mac") or explained.get("duid") or holder.get("duid") or subject
+    key = explained.get("mac") or (_key(holder) if holder else explained.get("duid")) or subject
     devices = (await queries.scan(_collect(queries, about=key)))["devices"]
     found = devices.get(key) or next((each for each in devices.values() if each.hosts), None)
     if found is None and key in (explained.get("mac"), explained.get("duid")):
         found = _Device(key)
-    device = found and found.as_json() | {"mac": found.first("mac") or explained.get("mac")}
+    device = found and found.as_json() | {"mac": found.mac or explained.get("mac")}
     return explained | {"device": device}

@@ -27,6 +27,7 @@ from ...control_protocol.client_search import (
     with_location,
     with_vendor,
 )
+from ...settings import dhcp
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION
 from ..api.declarations import LEASE_STATES, MAX_PAGE
@@ -137,7 +138,8 @@ class Queries:
 
     async def host(self, mac: str) -> Object:
         """Return the reservations of a MAC address or DUID that are in force."""
-        hosts = await self.hosts(device_argument({"mac": mac}).hex(":"))
+        device, kind = device_argument({"mac": mac})
+        hosts = await self.hosts(mac if kind == dhcp.HOST_CLIENT_ID.name else device.hex(":"))
         if not hosts:
             raise RequestError(f"{mac} has no reservation", "not-found")
         return {"api": API_VERSION, "hosts": hosts}
@@ -333,7 +335,8 @@ class Queries:
             answer = await self.command("leases", everywhere=True, after=address, limit=1)
             clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
-            clients = await self._find_clients(found["mac"], about(found)) if "mac" in found else []
+            device = found.get("mac") or found.get("duid")
+            clients = await self._find_clients(device, about(found)) if device else []
         clients6 = [row for each in ipv6_subjects(subject, found, clients) for row in await self._ipv6_leases(each)]
         return with_location(found, clients, clients6)
 

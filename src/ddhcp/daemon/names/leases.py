@@ -14,7 +14,7 @@ from ...core.ipv6.prefix import BITS, is_unique_local
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
-from ...dhcp import host_label
+from ...dhcp import host_label, keys
 from ...primitives.digests import blake2b
 from ...primitives.identifiers import MAX_SLOT, Address
 
@@ -165,10 +165,7 @@ class LocalLeases:
             return None
         renewed_at = self._node.inspect.sighting(lease.address).heard_at
         address: int = lease.address  # the IPv6 address itself replaces a slot
-        mac, client_id = (
-            lease.chaddr,
-            lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
-        )
+        mac, client_id = lease.chaddr, keys.distinct_client_id(lease.identity)
         if address >= FIRST_SLOT:
             binding = lease.binding6
             if binding.is_prefix or binding.address < FIRST_IPV6 or self._node.subnets.ipv6.is_stranded(lease):

@@ -44,7 +44,8 @@ SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
 class HostEdit:
     """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
 
-    ``mac`` is a DUID if ``is_duid``. ``address`` replaces only that of its kind: IPv4, IPv6 or prefix.
+    ``mac`` is the value of the key ``kind``, and so may be a DUID or a client identifier.
+    ``address`` replaces only that of its kind: IPv4, IPv6 or prefix.
     ``subnet``: edit only the reservation there. ``values``: other keys of the table, which an empty value removes.
     ``options``: options to set beside the others, which None removes.
     """
@@ -54,10 +55,15 @@ class HostEdit:
     name: str
     replaces: bool = False
     old_mac: bytes | None = None
-    is_duid: bool = False
+    kind: str = dhcp.HOST_MAC.name
     subnet: Network | None = None
     values: Mapping[str, object] = field(default_factory=dict)
     options: Mapping[str, object] = field(default_factory=dict)
+
+    @property
+    def has_mac(self) -> bool:
+        """Whether the device is named by its MAC address."""
+        return self.kind == dhcp.HOST_MAC.name
 
 
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
@@ -183,11 +189,13 @@ def reservations(current: Values) -> Values:
 
 
 def reservations_by_device(hosts: Values) -> dict[bytes, list[str]]:
-    """Index the configuration keys of :func:`reservations` by MAC address and DUID."""
+    """Index the configuration keys of :func:`reservations` by MAC address, DUID and client identifier."""
     index: dict[bytes, list[str]] = {}
     for key in sorted(hosts):
         fields = try_parse(key, hosts[key]) or {}
-        for device in (*fields.get(dhcp.HOST_MAC.name, ()), *fields.get(dhcp.HOST_DUID.name, ())):
+        for device in {
+            x for kind in (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID) for x in fields.get(kind.name, ())
+        }:
             index.setdefault(device, []).append(key)
     return index
 
@@ -217,6 +225,17 @@ def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: 
     return dual_stack.split(changes)
 
 
+def allow(current: Values, device: bytes) -> Changes:
+    """Remove the key ``deny`` from a device's reservations, and those that then only name the device."""
+    hosts = reservations(current)
+    changes: dict[str, str | None] = {}
+    for key in keys_in(current, device, None):
+        fields = json.loads(hosts[key])
+        if fields.pop("deny", False):
+            changes[key] = json.dumps(fields) if len(fields) > 1 else None
+    return dual_stack.split(changes)
+
+
 def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[str]]:
     """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host."""
     values = dict(reservations(current))
@@ -228,8 +247,7 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
         kind, device = type(host.address), host.old_mac or host.mac
         own = [key for key in index.get(device, ()) if _is_in(try_parse(key, values[key]) or {}, host.subnet)]
         key = _closest(values, [key for key in own if (key, kind) not in given], host.address)
-        identifier = dhcp.HOST_DUID.name if host.is_duid else dhcp.HOST_MAC.name
-        fields: dict[str, Any] = json.loads(values[key]) if key else {identifier: host.mac.hex(":")}
+        fields: dict[str, Any] = json.loads(values[key]) if key else {host.kind: host.mac.hex(":")}
         reserved = _reserved(try_parse(key, values[key])) if key else []
         if key and device != host.mac:
             macs = try_parse(key, values[key])["mac"]

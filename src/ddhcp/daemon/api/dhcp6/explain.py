@@ -103,7 +103,7 @@ class Explainer:
         """Say which node answers for a slot."""
         block = self._node.inspect.block_at(slot, now)
         if block is not None and block.state == BlockState.CLAIMED:
-            found = [f"It is managed by {node_text(block.owner_name, block.owner_address)} and its replicas."]
+            found = [f"It is managed by {node_text(self._node.inspect, block.owner_address)} and its replicas."]
         elif block is not None and block.state == BlockState.OURS:
             found = ["This node and its replicas manage it." if is_bound else "It has no lease, and is this node's."]
         else:

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 from typing import Final
 
+from ....control_protocol import client_ids
+from ....control_protocol.ipv6_subjects import read_duid
 from ....primitives.digests import blake2b
 from ...api.arguments import MAX_NUMBER, Arguments, RequestError, address_argument, int_argument, mac_argument
 from ..queries import Object, Queries
@@ -20,8 +22,10 @@ _NO_ADDRESS: Final = "0.0.0.0"
 _IDENTIFIERS: Final = {"hw-address": "macs", "client-id": "client_ids", "duid": "duids", "circuit-id": "circuit_ids"}
 # The management API's name of a field by Kea's.
 _TEXTS: Final = {"hostname": "name", "boot-file-name": "boot_file", "server-hostname": "server_name"}
+# The identifiers by which a reservation can be changed, and what the management API wants before each.
+_PREFIXES: Final = {"hw-address": "", "duid": "", "client-id": client_ids.PREFIX}
 _WRITTEN: Final = frozenset((
-    "subnet-id", "hw-address", "ip-address", "next-server", "client-classes", "option-data", *_TEXTS,
+    "subnet-id", *_PREFIXES, "ip-address", "next-server", "client-classes", "option-data", *_TEXTS,
 ))  # fmt: skip
 
 
@@ -136,34 +140,50 @@ async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Non
         raise RequestError('"reservation" must be an object')
     if others := [key for key, value in host.items() if key not in _WRITTEN and value]:
         raise unsupported(f"{others[0][:40]!r} in a reservation")
-    subnets, mac = await Subnets.of(queries), mac_argument(host, "hw-address").hex(":")
+    subnets, (kind, identifier) = await Subnets.of(queries), _identifier(host)
+    device = _PREFIXES[kind] + identifier
     if (number := subnets.argument(host)) == GLOBAL:
         raise unsupported("changing a global reservation")
-    by_mac = {"subnet-id": number, "identifier-type": "hw-address", "identifier": mac}
-    before = await _find(queries, subnets, by_mac)
+    named = {"subnet-id": number, "identifier-type": kind, "identifier": identifier}
+    before = await _find(queries, subnets, named)
     if is_new and before:
-        raise RequestError(f"duplicate entry: {mac} has a reservation in this subnet already")
+        raise RequestError(f"duplicate entry: {identifier} has a reservation in this subnet already")
     if not is_new:
         if before is None:
             raise RequestError("Host not updated (not found).")
         _require_editable(before[0])
-    address = await _free_address(queries, subnets, host, mac)
+    address = await _free_address(queries, subnets, host, device)
     await queries.change(
-        "reserve-host", mac=mac, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
+        "reserve-host", mac=device, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
         only="new" if is_new else "existing", **{name: host.get(key, "") for key, name in _TEXTS.items()},
         next_server="" if host.get("next-server") in (None, _NO_ADDRESS) else host["next-server"],
         classes=host.get("client-classes", []), options=options_argument(host, before[0]["options"] if before else {}),
     )  # fmt: skip
 
 
-async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, mac: str) -> str | None:
+def _identifier(host: Arguments) -> tuple[str, str]:
+    """Return the kind and the value of a new record's identifier."""
+    kind, *others = [each for each in _PREFIXES if host.get(each)] or ["hw-address"]
+    if others:
+        raise unsupported(f"{others[0]!r} beside {kind!r} in a reservation")
+    identifier = (mac_argument if kind == "hw-address" else octets_argument)(host, kind).hex(":")
+    if kind == "duid" and read_duid(identifier) is None:
+        raise unsupported("a 'duid' of fewer than seven bytes")
+    return kind, identifier
+
+
+def _devices(row: Object) -> list[str]:
+    return [prefix + each.lower() for kind, prefix in _PREFIXES.items() for each in row[_IDENTIFIERS[kind]]]
+
+
+async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, device: str) -> str | None:
     """Return the address of a new record, if it has one. It must be in the record's subnet, and no other host's."""
     if host.get("ip-address") in (None, "", _NO_ADDRESS):
         return None
     address, number = str(IPv4Address(address_argument(host, "ip-address"))), subnets.argument(host)
     if subnets.id_at(address) != number:
         raise RequestError(f"{address} is not in the subnet {subnets.networks[number]}")
-    if holders := [row for row in await queries.hosts(address) if mac.upper() not in row["macs"]]:
+    if holders := [row for row in await queries.hosts(address) if device not in _devices(row)]:
         raise RequestError(f"duplicate entry: {address} is reserved for {holders[0]['name']} already")
     return address
 
@@ -171,8 +191,8 @@ async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, mac
 def _require_editable(row: Object) -> None:
     if not row["shared"]:
         raise RequestError(f"the reservation of {row['name']} is in this node's own file; change it there and reload")
-    if len(row["macs"]) != 1 or len(row["subnets"]) != 1:
-        raise unsupported("changing a reservation that has not exactly one MAC address and one subnet")
+    if len(row["macs"] or _devices(row)) != 1 or len(row["subnets"]) != 1:
+        raise unsupported("changing a reservation that has not exactly one identifier and one subnet")
 
 
 async def delete(queries: Queries, arguments: Arguments) -> Object:
@@ -183,6 +203,6 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
     row = found[0]
     _require_editable(row)
     await queries.change(
-        "unreserve-host", mac=row["macs"][0], subnet=row["subnets"][0], address=row["address"], limit=0
+        "unreserve-host", mac=_devices(row)[0], subnet=row["subnets"][0], address=row["address"], limit=0
     )
     return reply("Host deleted.")

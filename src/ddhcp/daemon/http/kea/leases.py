@@ -7,8 +7,12 @@ from collections.abc import AsyncIterator, Callable
 from ipaddress import IPv4Address
 from typing import Final
 
+from ....console.durations import is_endless
+from ....control_protocol import client_ids
 from ....control_protocol.client_search import FIRST_CURSORS
-from ...api.arguments import Arguments, RequestError, address_argument, mac_argument
+from ....control_protocol.ipv6_subjects import MAX_SUBJECT
+from ....settings.addresses import read_mac
+from ...api.arguments import Arguments, RequestError, address_argument
 from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, ROWS_PER_STEP, Object, Queries
 from .subnets import Subnets
@@ -16,7 +20,6 @@ from .wire import MAX_U32, listing, not_found, octets_argument, reply, text_argu
 
 STATES: Final = {"leased": 0, "declined": 1}  # Kea reclaims or never stores the others
 _POLLS: Final = 10  # of up to 1.5 s each, for the peers' leases
-_INFINITE_S: Final = 1 << 30  # a peer reports an infinite lease as one of 2**31 s
 _NOT_FOUND: Final = "Lease not found."
 
 Wanted = Callable[[Object], bool]
@@ -63,7 +66,7 @@ async def _find(
 ) -> list[Object]:  # fmt: skip
     """Return the leases from address ``first`` to ``last``, ascending. Raises :class:`Incomplete`.
 
-    ``about``: a MAC address or host name that they have. ``is_lookup``: any one lease is a complete answer.
+    ``about``: an identifier or host name that they have. ``is_lookup``: any one lease is a complete answer.
     """
 
     async def scan() -> Object:
@@ -85,12 +88,12 @@ def _lease(row: Object, subnets: Subnets, now: int) -> Object:
     number, left_s, age_s = subnets.id_at(row["address"]), row["expires_in_s"], row["heard_ago_s"]
     if age_s is None:  # after a restart, or in a replica
         age_s = max(0, subnets.rows[number]["lease_time_s"] - left_s) if number in subnets.rows else 0
-    age_s = age_s if age_s < _INFINITE_S else 0
-    is_infinite, has_client = left_s > _INFINITE_S, row["state"] == "leased"
+    age_s = 0 if is_endless(age_s) else age_s
+    is_infinite, has_client = is_endless(left_s), row["state"] == "leased"
     client_id = bytes.fromhex(row["client_id"] or "") if has_client else b""
     return {
         "ip-address": row["address"],
-        "hw-address": row["mac"].lower() if has_client else "",
+        "hw-address": client_ids.hardware_of(row).hex(":") if has_client else "",
         **({"client-id": client_id.hex(":")} if client_id else {}),
         "hostname": (row["hostname"] or "").lower() if has_client else "",
         "subnet-id": number,
@@ -100,6 +103,12 @@ def _lease(row: Object, subnets: Subnets, now: int) -> Object:
         "fqdn-fwd": False,
         "fqdn-rev": False,
     }
+
+
+def _about(identifier: str) -> str | None:
+    """Return the subject by which the daemon narrows a search down to a hardware address or client identifier."""
+    subject = client_ids.PREFIX + identifier
+    return subject if identifier and len(subject) <= MAX_SUBJECT else None
 
 
 async def _one(queries: Queries, arguments: Arguments) -> Object | None:
@@ -114,7 +123,7 @@ async def _one(queries: Queries, arguments: Arguments) -> Object | None:
         identifier = octets_argument(arguments, "identifier").hex(":")
         found = await _find(
             queries, lambda lease: (lease["subnet-id"], lease.get(kind)) == (number, identifier),
-            about=identifier if kind == "hw-address" else None, limit=1, is_lookup=True,
+            about=_about(identifier), limit=1, is_lookup=True,
         )  # fmt: skip
     return found[0] if found else None
 
@@ -148,14 +157,17 @@ async def get_page(queries: Queries, arguments: Arguments) -> Object:
 
 async def get_by_hw_address(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``lease4-get-by-hw-address``. The empty address is that of declined leases."""
-    mac = "" if arguments.get("hw-address") == "" else mac_argument(arguments, "hw-address").hex(":")
-    return listing("leases", await _find(queries, lambda lease: lease["hw-address"] == mac, about=mac or None))
+    given = text_argument(arguments, "hw-address") if arguments.get("hw-address") != "" else ""
+    mac = (read_mac(given) or octets_argument(arguments, "hw-address")).hex(":") if given else ""
+    return listing("leases", await _find(queries, lambda lease: lease["hw-address"] == mac, about=_about(mac)))
 
 
 async def get_by_client_id(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``lease4-get-by-client-id``."""
     identifier = octets_argument(arguments, "client-id").hex(":")
-    return listing("leases", await _find(queries, lambda lease: lease.get("client-id") == identifier))
+    return listing(
+        "leases", await _find(queries, lambda lease: lease.get("client-id") == identifier, about=_about(identifier))
+    )
 
 
 async def get_by_hostname(queries: Queries, arguments: Arguments) -> Object:
@@ -171,8 +183,9 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
         return not_found(_NOT_FOUND)
     if lease["state"] == STATES["declined"]:
         raise RequestError("deleting a declined lease is unsupported by ddhcp; it ends after conflicts.probation")
+    mac = lease["hw-address"] if read_mac(lease["hw-address"]) else None
     try:
-        await queries.change("release", address=lease["ip-address"], mac=lease["hw-address"])
+        await queries.change("release", address=lease["ip-address"], mac=mac, client_id=lease.get("client-id"))
     except RequestError as error:
         if error.kind != "not-found":
             raise
