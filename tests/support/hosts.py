@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from ddhcp.system.syscalls import pidfd_open
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from support.machine import run
 
@@ -77,7 +78,7 @@ class Host:
     def close(self) -> None:
         """Switch the host off, as in a power cut."""
         if self._unshare.poll() is None:
-            init = os.pidfd_open(self.pid)
+            init = pidfd_open(self.pid)
             self._unshare.kill()
             self._unshare.wait()
             select.select([init], [], [], TIMEOUT_S)

@@ -11,6 +11,8 @@ from ...primitives.identifiers import Address
 from ..address_set import AddressSet, Span, merge_spans
 from ..ipv6.prefix import BITS, Range6
 from ..ipv6.slots import (
+    MAX_PREFIXES,
+    MAX_RANGE,
     PAGE_SIZE,
     SCATTERED,
     SCATTERED_FROM,
@@ -23,8 +25,6 @@ from .client_class import ClientClass
 from .reservation import Reservation
 from .subnet import Subnet6
 
-MAX_RANGE: Final = SCATTERED  # of a larger range, the first so many addresses are used
-MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
 NO_SUBNET: Final = -1
 # RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
 _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))

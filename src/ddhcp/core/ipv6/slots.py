@@ -18,6 +18,8 @@ from .prefix import BITS, Prefix
 PAGE_BITS: Final = 16
 PAGE_SIZE: Final = 1 << PAGE_BITS  # so many neighbouring addresses or prefixes have neighbouring slots
 SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
+MAX_RANGE: Final = SCATTERED  # of a larger range, the first so many addresses are used
+MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
 _PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE  # for the low half, which was the whole slot in version 0.4
 _HIGH_BITS: Final = 29
 

@@ -19,6 +19,7 @@ from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_en
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
 from ..runtime.deferred import Deferred, both, settled
+from ..runtime.one_at_a_time import OneAtATime
 from .arguments import Answer, Arguments, RequestError
 from .families import prefix_argument
 from .history_backfill import HistoryBackfill
@@ -47,7 +48,7 @@ class History:
         self._node = node
         self._recorder = recorder
         self._path = path
-        self._background = background
+        self._background = OneAtATime(background).run  # a thread for each request would exceed the unit's tasks
         self._cluster = cluster
         self._clock = clock
         self._backfill = HistoryBackfill(recorder, cluster, self._last_before)

@@ -1,4 +1,4 @@
-"""Run background work in sequence, where each piece takes memory in proportion to a large table."""
+"""Run background work in sequence, so that many requests take neither many threads nor much memory."""
 
 from __future__ import annotations
 

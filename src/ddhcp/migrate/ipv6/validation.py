@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses, summarize_address_range
 
-from ...core.definitions.slot_plan import MAX_PREFIXES, MAX_RANGE
+from ...core.ipv6.slots import MAX_PREFIXES, MAX_RANGE
 from ...settings.addresses6 import NETWORK6
 from ...settings.dhcp import MAX_LIST, MAX_RESERVATIONS, MAX_SUBNETS
 from ...settings.value_types import BadValue
