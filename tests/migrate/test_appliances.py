@@ -384,6 +384,7 @@ def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path:
         ('<!DOCTYPE pfsense [<!ENTITY a "b">]><pfsense>&a;</pfsense>', "entity"),
         ("<pfsense>" * 65, "64 levels"),
         (f"<pfsense>\n<password>{SECRET}</pfsense>", "old:2: the XML is damaged"),
+        ("Our notes\non the\nhost and its\nname; to be\ncontinued\n", "unknown format"),
         ("<network/>", "root <network>"),
         ("<opnsense/>", "OPNsense has no enabled DHCPv4 server"),
         ("---- BEGIN config.xml ----\nabcd\n", "encrypted"),

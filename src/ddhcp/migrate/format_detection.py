@@ -39,19 +39,25 @@ _SIGNATURES = (
         Format.ISC_LEASES,
         re.compile(r"^(lease\s+[0-9.]+\s*\{|(authoring-byte-order|ia-na|ia-ta|ia-pd)\s|server-duid\s+\")", _LINES),
     ),
-    (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$" + _UCI_BODY, _LINES)),
-    (Format.PIHOLE, re.compile(r"^\s*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
-    (Format.ISC_DEFAULTS, re.compile(r"^\s*INTERFACES(v4|v6)?=", _LINES)),
-    (Format.DNSMASQ_DEFAULTS, re.compile(r"^\s*(CONFIG_DIR|DNSMASQ_(OPTS|EXCEPT|INTERFACE))=", _LINES)),
+    (
+        Format.OPENWRT,
+        re.compile(r"^[^\S\n]*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$" + _UCI_BODY, _LINES),
+    ),
+    (Format.PIHOLE, re.compile(r"^[^\S\n]*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
+    (Format.ISC_DEFAULTS, re.compile(r"^[^\S\n]*INTERFACES(v4|v6)?=", _LINES)),
+    (Format.DNSMASQ_DEFAULTS, re.compile(r"^[^\S\n]*(CONFIG_DIR|DNSMASQ_(OPTS|EXCEPT|INTERFACE))=", _LINES)),
     (
         Format.ISC,
         re.compile(
-            r"^(?:[^\n#=;]*;)*\s*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
+            r"^(?:[^\n#=;]*;)*[^\S\n]*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
             r"|(not\s+)?authoritative|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
             _LINES,
         ),
     ),
 )
+# Any long text has a line that could be dhcpd's or dnsmasq's, so a share of its lines has to look like theirs.
+_MIN_ISC_SHARE, _MIN_DNSMASQ_SHARE = 0.25, 0.5
+_ISC_LINE = re.compile(r".*[;{},]\s*(\#.*)?")
 _DNSMASQ_LINE = re.compile(r"(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?", re.ASCII)
 _DNSMASQ_SERVICE = re.compile(r"^[ \t]*(--)?dhcp-(range|host|option)[ \t]*=", _LINES)
 _XML_ROOT = re.compile(r"^<(pfsense|opnsense|DHCPServer)[\s>]", _LINES)
@@ -106,9 +112,9 @@ def detect(text: str, name: str) -> Format:
     if _SETUP_VARIABLES.search(text):
         raise ImportFailed(f"{name} is not Pi-hole's DHCP configuration; pass /etc/dnsmasq.d/02-pihole-dhcp.conf")
     for kind, sign in _SIGNATURES:
-        if sign.search(text):
+        if sign.search(text) and (kind is not Format.ISC or _share(text, _ISC_LINE) >= _MIN_ISC_SHARE):
             return kind
-    if _is_dnsmasq(text):
+    if _DNSMASQ_SERVICE.search(text) or _share(text, _DNSMASQ_LINE) > _MIN_DNSMASQ_SHARE:
         return Format.DNSMASQ
     raise ImportFailed(
         f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea, ISC dhcpd, pfSense, "
@@ -130,7 +136,7 @@ def _appliance(text: str, after_comments: str, name: str) -> Format | None:
     return Format.ROUTEROS if _ROUTEROS_TITLE.search(text) else None
 
 
-def _is_dnsmasq(text: str) -> bool:
-    """A single word is a valid line for dnsmasq, so a few such lines prove nothing."""
+def _share(text: str, pattern: re.Pattern[str]) -> float:
+    """Return the share of the lines, other than comments, that match."""
     lines = [line for line in map(str.strip, text.split("\n")) if line[:1] not in ("", "#")]
-    return bool(_DNSMASQ_SERVICE.search(text)) or 2 * len(list(filter(_DNSMASQ_LINE.fullmatch, lines))) > len(lines)
+    return len(list(filter(pattern.fullmatch, lines))) / max(1, len(lines))

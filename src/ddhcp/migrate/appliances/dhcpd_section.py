@@ -83,8 +83,8 @@ class DhcpdSection:
         """Return an interface's network, and the router and DNS servers that the firewall implies there."""
         firewall, own = self._firewall, self._firewall.addresses[record.name]
         resolvers = firewall.resolvers(own.ip)
-        if resolvers != [own.ip] and firewall.is_opnsense and not record.items("dnsserver"):
-            cause = "the firewall's own resolvers are off; if a plugin answers DNS there, set the option dns-servers"
+        if resolvers != [own.ip] and not record.items("dnsserver"):
+            cause = "the firewall's own resolvers are off; clients get its upstream servers, if any; check dns-servers"
             self._context.note(record, own.network, cause)
         rules = [Rule(DNS_SERVERS, packed(resolvers) or None)]
         if not record.text("gateway"):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from itertools import pairwise
 
@@ -48,8 +49,13 @@ class _Server:
     addresses: list[IPv4Interface]  # the router's, on the server's interface
     matchers: list[tuple[Record, Condition]] = field(default_factory=list)
 
+    @cached_property
+    def names(self) -> tuple[str, ...]:
+        """The values of an entry's property "server" that mean this server."""
+        return "", "all", self.record.text("name")
+
     def is_named_by(self, entry: Record) -> bool:
-        return entry.text("server") in ("", "all", self.record.text("name"))
+        return entry.text("server") in self.names
 
 
 @dataclass(frozen=True)
@@ -78,11 +84,16 @@ class RouterOs:
             with context.reporting(server.record, f"server {server.record.text('name')}", Severity.SERVICE):
                 self._server(server)
         for record in self._export.entries[LEASES]:
+            model.progress(f"{record.location.file}: line {record.location.line}")
             what = f"lease {record.text('address')} {record.text('mac-address')}"
             with context.reporting(record, what, Severity.SERVICE):
                 model.hosts.append(self._host(record))
         for server in self._servers:
             self._finish(server)
+        for network in self._options.networks:
+            if not any(network.addresses.overlaps(subnet.network) for subnet in self._subnets):
+                cause = "left out, as no enabled server leases addresses there"
+                context.note(network.record, network.addresses, cause, Severity.OPERATION)
         model.subnets += self._subnets
         model.derive = scopes.derive
         step = "An export has no dynamic leases. At the switch, run this on the router, and import leases.txt:"
@@ -214,7 +225,8 @@ class RouterOs:
     # --- static leases ---
 
     def _host(self, record: Record) -> Host:
-        servers = [each for each in self._servers if each.is_named_by(record)]
+        name = record.text("server")
+        servers = [each for each in self._servers if name in each.names]
         if not servers:
             raise ValueError("the lease's server is switched off, or not in the file")
         host, rules = _identified(record), self._options.of_entry(record, None)
