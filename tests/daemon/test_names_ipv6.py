@@ -15,7 +15,7 @@ from test_dns_answers import ask, values
 from test_names import memo
 
 from ddhcp.core import events as e
-from ddhcp.core.policy import Policy, Profile, Reservation, Subnet6
+from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet, Subnet6
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.names import messages
 from ddhcp.daemon.names.answers.authority import authority
@@ -47,7 +47,7 @@ class Names:
     def __init__(self, lan: Lan6, number: int) -> None:
         self.lan, node = lan, lan.nodes[number]
         self.sent: list[e.SendMemo] = []
-        leases = LocalLeases(node, HostNames(node.config.policy.hosts).configured, lambda: lan.now)
+        leases = LocalLeases(node, HostNames(node.config.policy).configured, lambda: lan.now)
         self.exchange = NameExchange(node, leases, self.sent.append, lambda: True)
         self.collector = NameCollector(
             node, self.exchange, lambda work: work(), default_domain="lan", first_use_path=None
@@ -89,6 +89,27 @@ def test_reservations_give_names_and_subnets_give_domains() -> None:
     lan = Lan6(1, policy=Policy(subnets6=(subnet,), reservations=hosts))
     (held,) = called(lan, "other").boot()
     assert Names(lan, 0).published() == {held: "desk.hall.lan", "2001:db8:1::9": "printer.hall.lan"}
+
+
+def test_a_host_has_the_name_and_domain_of_its_reservation_for_that_subnet_in_both_families() -> None:
+    here, there, there6 = Network(0x0A000000, 24), Network(0x0A000100, 24), prefix("2001:db8:2::/64")
+    hall = Profile({15: b"hall.lan"})
+    hosts = (
+        Reservation((MAC, OTHER_MAC), hostname=b"away", subnets=(there,), subnets6=(there6,)),
+        Reservation(
+            (MAC,), hostname=b"desk", subnets=(here,), subnets6=(SUBNET.network,), profile=Profile({15: b"own"})
+        ),
+    )
+    subnets6 = (Subnet6(there6), Subnet6(SUBNET.network, profile=hall))
+    policy = Policy(subnets=(Subnet(there), Subnet(here, profile=hall)), subnets6=subnets6, reservations=hosts)
+    lan = Lan6(1, policy=policy)
+    (desk,), (other,) = called(lan, "new").boot(), called(lan, "other").boot()
+    assert all(map(lan.boot, (1, 2)))
+    assert Names(lan, 0).published() == {
+        str(ip_address(lan.held[1])): "desk.own",
+        desk: "desk.own",
+        other: "other.hall.lan",
+    }
 
 
 def test_names_follow_the_prefix_and_have_a_local_and_a_global_address() -> None:

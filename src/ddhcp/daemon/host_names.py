@@ -2,23 +2,56 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from operator import attrgetter
 
 from ..core.clients.classification.reservations import ReservationIndex
-from ..core.host_table import HostTable
+from ..core.policy import Policy, Reservation, finder
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
-from ..dhcp import Message, keys
+from ..dhcp import Message, keys, suboptions
 from ..dhcp import constants as c
+from ..primitives.identifiers import ScopeNumber
 
 _DUID_PREFIX = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)
+_FIRST_IPV6 = 1 << 32
+_NO_SUBNET = ScopeNumber(-2)
+
+
+class HostFinder:
+    """Finds the reservation that applies to a client in the subnet of its address, of either family."""
+
+    def __init__(self, policy: Policy) -> None:
+        self._slots = policy.slots
+        self._subnet_at = finder([each.network for each in policy.subnets])
+        self._subnet_count = len(policy.subnets)
+        named = dict.fromkeys(network for host in policy.hosts.special for network in host.subnets)
+        self._other_networks = [each for each in named if self._subnet_at(each.prefix) is None]  # those of interfaces
+        self._ipv4 = self._ipv6 = ReservationIndex(policy.hosts, self._scope_at)
+        if policy.slots is not None:
+            from ..core.clients.dhcp6.client_policy import reservation_index  # a DHCPv4 server does not load it
+
+            self._ipv6 = reservation_index(policy)
+
+    def of(self, sent: Message, address: int, port: Mapping[int, bytes] | None = None) -> Reservation | None:
+        """Return the reservation of the client that has ``address``, and has named itself as in ``sent``."""
+        return (self._ipv4 if address < _FIRST_IPV6 else self._ipv6).of(sent, self._scope_at(address), port)
+
+    def _scope_at(self, address: int) -> ScopeNumber:
+        if address >= _FIRST_IPV6:
+            number = self._slots.subnet_at(address) if self._slots is not None else None
+        elif (number := self._subnet_at(address)) is None:
+            others = enumerate(self._other_networks, self._subnet_count)
+            number = next((at for at, network in others if address in network), None)
+        return _NO_SUBNET if number is None else ScopeNumber(number)
 
 
 class HostNames:
     """Maps leases to host names, matching reservations as the server does."""
 
-    def __init__(self, hosts: HostTable) -> None:
-        self._hosts = ReservationIndex(hosts) if any(map(attrgetter("hostname"), hosts.reservations)) else None
+    def __init__(self, policy: Policy) -> None:
+        hosts = policy.hosts
+        self._hosts = HostFinder(policy) if any(map(attrgetter("hostname"), hosts.reservations)) else None
         self._by_address = hosts.by_address
         self._by_address6 = {each.address6: each for each in hosts.special if each.address6 is not None}
 
@@ -38,10 +71,10 @@ class HostNames:
             return host.hostname
         request = keys.message_of(lease.identity, lease.chaddr)
         request.options[c.OPT_HOSTNAME] = lease.hostname
-        host = self._hosts.of(request)
+        host = self._hosts.of(request, lease.address, suboptions(lease.relay_info))
         return host.hostname if host is not None else b""
 
-    def _configured6(self, hosts: ReservationIndex, lease: StoredLease) -> bytes:
+    def _configured6(self, hosts: HostFinder, lease: StoredLease) -> bytes:
         binding = lease.binding6
         if (host := self._by_address6.get(binding.address)) is not None and not binding.is_prefix:
             is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
@@ -49,7 +82,10 @@ class HostNames:
                 return host.hostname
         options = {c.OPT_HOSTNAME: lease.hostname, c.OPT_CLIENT_ID: _DUID_PREFIX + binding.duid}
         port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
-        host = hosts.of(Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), relay=port)
+        on_link = (binding.is_prefix and binding.network) or binding.address
+        host = hosts.of(
+            Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), address=on_link, port=port
+        )
         return host.hostname if host is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from ...control_protocol import client_ids
 from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
-from ...core.host_table import HostTable
+from ...core.policy import Policy
 from ...core.records import StoredLease
 from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER
@@ -29,14 +29,14 @@ class LeaseList:
         self._node = node
         self._pool = pool
         self._clock = clock
-        self._hosts = HostTable()
-        self._host_names = HostNames(self._hosts)
+        self._policy = Policy()
+        self._host_names = HostNames(self._policy)
 
     def names(self) -> HostNames:
         """The host name lookup for the active configuration."""
-        hosts = self._node.config.policy.hosts
-        if hosts is not self._hosts:
-            self._hosts, self._host_names = hosts, HostNames(hosts)
+        policy = self._node.config.policy
+        if policy is not self._policy:
+            self._policy, self._host_names = policy, HostNames(policy)
         return self._host_names
 
     def row(self, lease: StoredLease, *, is_replica: bool = False) -> replies.AnyLease:

@@ -96,7 +96,7 @@ class NameCollector:
             if lease is None or self.domains.is_retired(address):
                 self._table.remove(address)
             else:
-                self._table.put(lease, self.domains.of(address), now, wall_offset)
+                self._table.put(lease, self.domains.of_lease(lease), now, wall_offset)
         for _ in range(len(self.peer_rankings)):
             self._table.merge(self.peer_rankings.popleft())
         for _ in range(len(self.presences)):

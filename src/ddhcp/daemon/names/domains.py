@@ -6,9 +6,11 @@ import re
 
 from ...core import NodeConfig
 from ...core.policy import finder
-from ...dhcp.constants import OPT_DOMAIN_NAME
+from ...dhcp import Message, host_label
+from ...dhcp.constants import CHADDR_SIZE, OPT_CLIENT_ID, OPT_DOMAIN_NAME, OPT_HOSTNAME
+from ..host_names import HostFinder
 from .directory import reserved_addresses
-from .leases import FIRST_IPV6
+from .leases import FIRST_IPV6, NamedLease
 
 _MAX_DOMAIN = 189  # characters; with a label of 63 and a dot, a name has 253 (RFC 1035 2.3.4)
 _DOMAIN = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*", re.ASCII)
@@ -22,10 +24,12 @@ class Domains:
         subnets = [subnet for subnet in config.policy.subnets if OPT_DOMAIN_NAME in subnet.profile.options]
         self._find_subnet = finder([subnet.network for subnet in subnets])
         self._of_subnets = [_parse(subnet.profile.options[OPT_DOMAIN_NAME]) for subnet in subnets]
+        hosts = [host for host in config.policy.reservations if OPT_DOMAIN_NAME in host.profile.options]
+        self._finder = HostFinder(config.policy) if hosts else None
+        self._by_label = {host_label(host.hostname): host for host in hosts}
         self._of_hosts = {
             address: _parse(host.profile.options[OPT_DOMAIN_NAME])
-            for host in config.policy.reservations
-            if OPT_DOMAIN_NAME in host.profile.options
+            for host in hosts
             for address in reserved_addresses(host, config.policy.followed_prefixes())
         }
         self._slots = config.policy.slots
@@ -34,13 +38,25 @@ class Domains:
             for number, subnet in enumerate(config.policy.subnets6)
             if OPT_DOMAIN_NAME in subnet.profile.options
         }
-        local = (*self._of_subnets, *self._of_subnets6.values(), *self._of_hosts.values())
+        own = [_parse(host.profile.options[OPT_DOMAIN_NAME]) for host in hosts]
+        local = (*self._of_subnets, *self._of_subnets6.values(), *own)
         self.all = frozenset({self.default, *local} - {""})
 
     def is_retired(self, address: int) -> bool:
         """Return whether an address is in a prefix that its link no longer uses, and so has no name."""
         number = self._slots.subnet_at(address) if self._slots is not None and address >= FIRST_IPV6 else None
         return self._slots is not None and number is not None and self._slots.subnets[number].is_retired
+
+    def of_lease(self, lease: NamedLease) -> str:
+        """Return the domain of a lease: as :meth:`of`, but a host takes its own domain to a dynamic address too."""
+        if self._finder is None or lease.address in self._of_hosts:
+            return self.of(lease.address)
+        options = {OPT_HOSTNAME: lease.label.encode(), OPT_CLIENT_ID: lease.client_id}
+        host = self._finder.of(Message(chaddr=lease.mac.ljust(CHADDR_SIZE, b"\0"), options=options), lease.address)
+        if host is None and lease.is_configured:  # matched by its port or its own name, which peers do not report
+            host = self._by_label.get(lease.label)
+        own = host.profile.options.get(OPT_DOMAIN_NAME) if host is not None else None
+        return self.of(lease.address) if own is None else _parse(own)
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""

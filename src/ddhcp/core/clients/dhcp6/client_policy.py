@@ -15,7 +15,7 @@ from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ...definitions.slot_plan import NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import ANY_LINK, BITS, Prefix, is_unique_local
-from ...policy import Broadcast, ClientClass, Network, Profile, Reservation, Subnet6
+from ...policy import Broadcast, ClientClass, Network, Policy, Profile, Reservation, Subnet6
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ..classification.client_classes import Classifier
@@ -97,12 +97,8 @@ class Policies6(Component):
             self._index()
 
     def _index(self) -> None:
-        policy, slots = self._policy, self._policy.slots
-        self._classes = Classifier(policy.classes)
-        self._hosts: ReservationIndex | None = None
-        if policy.reservations:
-            located = partial(_located, slots=slots or SlotPlan((), (), ()))
-            self._hosts = ReservationIndex(policy.hosts, ScopeNumber, located)
+        self._classes = Classifier(self._policy.classes)
+        self._hosts = reservation_index(self._policy) if self._policy.reservations else None
 
     def resolve(
         self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes, port: dict[int, bytes]
@@ -216,6 +212,11 @@ class Policies6(Component):
                 t1_s=terms.t1_s, t2_s=terms.t2_s,
             )  # fmt: skip
         return policy
+
+
+def reservation_index(policy: Policy) -> ReservationIndex:
+    """Return the reservations of DHCPv6 clients. Its scopes are positions in ``Policy.subnets6``."""
+    return ReservationIndex(policy.hosts, ScopeNumber, partial(_located, slots=policy.slots or SlotPlan((), (), ())))
 
 
 def _located(host: Reservation, slots: SlotPlan) -> Reservation:
