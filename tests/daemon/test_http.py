@@ -239,6 +239,13 @@ def test_an_unknown_host_header_is_rejected(server: HttpServer, host: str) -> No
     assert (status, answer["error"]["kind"]) == (421, "unknown-host")
 
 
+def test_a_browser_is_told_how_to_allow_its_name(server: HttpServer) -> None:
+    status, page, headers = ask(server, "/", Host="<b>.example:8067", Accept="text/html,*/*")
+    assert (status, headers["content-type"]) == (421, "text/html; charset=utf-8")
+    assert 'http.names = ["&lt;b&gt;.example"]' in page
+    assert "mesh.example" not in page
+
+
 @pytest.mark.parametrize("host", ["localhost:8067", "127.0.0.1", "[::1]:8067", "MESH.example:80", "192.0.2.7:8067"])
 def test_addresses_localhost_and_configured_host_names_are_accepted(server: HttpServer, host: str) -> None:
     assert ask(server, "/api/v1/status", Host=host)[0] == 200

@@ -378,3 +378,16 @@ def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch
     assert [(each["key"]["mode"], each["redundancy"]["recovering_s"]) for each in statuses] == [("strict", 0)] * 2
     assert switch.lease(leased)
     assert not any(map(has_lost_lease, leased))
+
+
+def test_a_later_run_adds_the_dashboard_under_the_servers_name(switch: Switch) -> None:
+    host = switch.host("attic", FIRST)
+    host.run("mkdir /run/bare; cat > /run/bare/sitecustomize.py", given="import sys; sys.modules['uvicorn'] = None")
+    assert "ddhcp init --http" in host.run("PYTHONPATH=/run/bare:$PYTHONPATH ddhcp init --domain lan").stderr
+    added = host.run("ddhcp init --http")
+    assert "Not applied" not in added.stderr
+    (token,) = re.findall(rf"http://{FIRST}:8067/#token=(\w+)", added.stdout)
+    headers = {"Authorization": f"Bearer {token}", "Host": "attic.lan:8067"}
+    request = urllib.request.Request(f"http://{FIRST}:8067/api/v1/token", headers=headers)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
+        assert json.load(response)["may_change"]

@@ -241,11 +241,13 @@ class Loop:
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
+        from .http.own_names import OwnNames
         from .http.service import HttpServer
 
+        own = OwnNames(names, lambda: self._control_handler.shared_config.effective.settings, access.certificate_names)
         request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
-        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
+        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own, access=access)
         self._cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
         self._control_handler.http_file_errors = access.file_errors
 

@@ -327,7 +327,7 @@ HTTP_LISTEN: Setting[str | None] = Setting(
 )  # fmt: skip
 HTTP_NAMES = Setting(
     "http.names", ListOf(Text("a host name", "NAME"), MAX_HTTP_NAMES), (),
-    "Names accepted in the HTTP Host header, besides IP addresses and localhost", "none",
+    "Names accepted in the HTTP Host header, besides IP addresses and the server's own names", "none",
     example=["mesh.example.org"], flags=("--http-name",),
     flag_help="additional name accepted in the Host header; repeatable",
 )  # fmt: skip

@@ -66,6 +66,7 @@ class Access:
     readers: Watched[Tokens] | None = None
     is_open: bool = True
     tls: Watched[SSLContext] | None = None
+    certificate_names: Watched[list[str]] | None = None
 
     @property
     def has_readers(self) -> bool:
@@ -102,7 +103,16 @@ def load_access(settings: Settings) -> Access:
         for path in (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
     )
     is_local = is_private(parse_listen(settings[schema.HTTP_LISTEN] or ""))
-    return Access(writers, readers, settings[schema.HTTP_OPEN] or (readers is None and is_local), load_tls(settings))
+    is_open = settings[schema.HTTP_OPEN] or (readers is None and is_local)
+    return Access(writers, readers, is_open, load_tls(settings), _names_in(settings[schema.HTTP_CERT_FILE]))
+
+
+def _names_in(cert_file: str | None) -> Watched[list[str]] | None:
+    if cert_file is None:
+        return None
+    from .tls import certificate_names
+
+    return Watched(partial(certificate_names, cert_file), [cert_file])
 
 
 def load_tls(settings: Settings) -> Watched[SSLContext] | None:

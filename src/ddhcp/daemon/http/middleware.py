@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import html
 import ipaddress
-from collections.abc import Collection
+from collections.abc import Container
 from dataclasses import replace
 from urllib.parse import unquote
 
 from starlette.datastructures import Headers
-from starlette.responses import JSONResponse
+from starlette.responses import HTMLResponse, JSONResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .access import CALLER, Access
@@ -28,6 +29,20 @@ SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 # These need no token, as they reveal no client data. The dashboard must load before it can ask for one.
 PUBLIC = frozenset({"/healthz", "/readyz", "/redundantz", *FILES})
 _BEARER = 'Bearer realm="ddhcp"'
+_UNKNOWN_NAME = """\
+<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>Unknown name · ddhcp</title>
+<h1>This server does not know the name {name}</h1>
+<p>Open the dashboard by the server's IP address. Unknown names are refused, so that other web sites cannot read it.</p>
+<p>If the name is yours, add it at the top of the server's own file, and restart the server.
+After <code>ddhcp init</code>, the file is <code>/etc/ddhcp/lan.toml</code>, and the service <code>ddhcp@lan</code>.</p>
+<pre>http.names = ["{name}"]</pre>
+<p>Without a file, start ddhcp with <code>--http-name {name}</code>.</p>
+</html>
+"""
 HEADERS = (
     (
         b"content-security-policy",
@@ -49,20 +64,29 @@ def error_response(
     return JSONResponse({"error": {"kind": kind, "text": text, **details}}, status, headers)
 
 
-def host_is_known(host: str, names: Collection[str]) -> bool:
+def host_is_known(host: str, names: Container[str]) -> bool:
     """Return whether a Host header is an IP address, localhost or one of ``names``. Prevents DNS rebinding."""
-    name = host.strip().lower()
-    if name.startswith("["):
-        name = name[1:].partition("]")[0]
-    elif name.count(":") <= 1:
-        name = name.partition(":")[0]
-    if name in ("localhost", *names):
-        return True
+    name = _without_port(host)
     try:
         ipaddress.ip_address(name)
     except ValueError:
-        return False
+        return name == "localhost" or name in names
     return True
+
+
+def _without_port(host: str) -> str:
+    name = host.strip().lower()
+    if name.startswith("["):
+        return name[1:].partition("]")[0]
+    return name.partition(":")[0] if name.count(":") <= 1 else name
+
+
+def _reject_host(headers: Headers) -> Response:
+    """Give the cure, and reveal nothing about the server: a foreign site may read this response."""
+    if "text/html" in headers.get("accept", ""):
+        return HTMLResponse(_UNKNOWN_NAME.format(name=html.escape(_without_port(headers.get("host", "")))), 421)
+    text = "unknown host name; use the IP address, or allow the name with http.names or --http-name"
+    return error_response(421, "unknown-host", text)
 
 
 class TooLarge(Exception):
@@ -75,9 +99,9 @@ class RequestGuard:
     ``names`` are the accepted host names. ``check_host`` is off on a UNIX socket, which browsers cannot reach.
     """
 
-    def __init__(self, app: ASGIApp, *, names: Collection[str], check_host: bool, access: Access) -> None:
+    def __init__(self, app: ASGIApp, *, names: Container[str], check_host: bool, access: Access) -> None:
         self._app = app
-        self._names = frozenset(name.lower() for name in names)
+        self._names = names
         self._check_host = check_host
         self._access = access
 
@@ -116,12 +140,10 @@ class RequestGuard:
 
         await self._app(scope, receive_bounded, send_with_headers)
 
-    def _check(self, scope: Scope, headers: Headers, max_body: int) -> JSONResponse | None:
+    def _check(self, scope: Scope, headers: Headers, max_body: int) -> Response | None:
         method, path = scope["method"], scope["path"]
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
-            return error_response(
-                421, "unknown-host", "unknown host name; use the IP address, or allow the name with --http-name"
-            )
+            return _reject_host(headers)
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
         caller = self._access.caller(headers.get("authorization", ""))

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from importlib.util import find_spec
 from ipaddress import ip_address
 from typing import Any
@@ -43,7 +43,7 @@ class HttpServer:
         log: EventLog,
         histograms: Mapping[str, Histogram],
         *,
-        names: tuple[str, ...],
+        names: Container[str],
         access: Access,
     ) -> None:
         require_libraries()

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import base64
+import re
 import ssl
+from collections.abc import Iterator
 from pathlib import Path
 
 from ...console.errors import StartError
 from ..process.secret_files import read_secret
 
 _GENERATE = "openssl genpkey -algorithm RSA"
+_PEM = re.compile(rb"CERTIFICATE-----([^-]+)-----END")
+_ALT_NAMES = bytes.fromhex("551d11")  # the object identifier of subjectAltName
+_EXTENSIONS, _DNS_NAME = 0xA3, 0x82  # tags in RFC 5280 4.1 and 4.2.1.6
 
 
 def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
@@ -31,3 +37,38 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     except OSError as error:
         raise StartError(f"TLS certificate {cert_file}: {error.strerror}") from None
     return context
+
+
+def certificate_names(cert_file: str) -> list[str]:
+    """Return the DNS names of a chain's first certificate. Raises :class:`StartError`.
+
+    The module ``ssl`` tells only those of a peer.
+    """
+    try:
+        der = base64.b64decode(_PEM.findall(Path(cert_file).read_bytes())[0])
+        extensions = dict(_elements(_first(_first(der)))).get(_EXTENSIONS)
+        for _, extension in _elements(_first(extensions)) if extensions else ():
+            (_, kind), *_critical, (_, value) = _elements(extension)
+            if kind == _ALT_NAMES:
+                return [
+                    name.decode(errors="replace").lower() for tag, name in _elements(_first(value)) if tag == _DNS_NAME
+                ]
+    except (OSError, ValueError, IndexError) as error:
+        raise StartError(f"cannot read the names in the TLS certificate {cert_file}: {error}") from None
+    return []
+
+
+def _first(der: bytes) -> bytes:
+    (_, content), *_others = _elements(der)
+    return content
+
+
+def _elements(der: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield the tag and content of each element in DER (X.690 8.1)."""
+    while der:
+        tag, size, start = der[0], der[1], 2
+        if size & 0x80:
+            start += size & 0x7F
+            size = int.from_bytes(der[2:start], "big")
+        yield tag, der[start : start + size]
+        der = der[start + size :]

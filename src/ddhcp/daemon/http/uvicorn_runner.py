@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from functools import partial
 from typing import Any
 
@@ -70,7 +70,7 @@ class UvicornRunner:
         recent: RecentEvents,
         histograms: Mapping[str, Histogram],
         *,
-        names: tuple[str, ...],
+        names: Container[str],
         access: Access,
         check_host: bool,
         report: Callable[[Exception], None],

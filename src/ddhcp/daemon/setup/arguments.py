@@ -19,7 +19,7 @@ Set up and start the first server: configuration, key, token and service.
 On a terminal it asks for what is not given. It takes over the leases and the
 policy of an earlier ddhcp on the interface. Run it again to see the
 dashboard's address and the command for further servers, or on any server to
-add --domain, --answer-dns, --notify or --tls."""
+add --domain, --answer-dns, --http, --notify or --tls."""
 _INIT_EXAMPLES = """\
 examples:
   ddhcp init
@@ -110,8 +110,9 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         command.add_argument("--tls-cert", metavar="FILE", help="encrypt it with this certificate chain (PEM)")
         command.add_argument("--tls-key", metavar="FILE", help="the private key (default: in the certificate's file)")
         command.add_argument(
-            "--http", metavar="ADDRESS:PORT", type=argument_type(schema.HTTP_LISTEN.kind),
-            help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT})",
+            "--http", metavar="ADDRESS:PORT", type=argument_type(schema.HTTP_LISTEN.kind), nargs="?", const=True,
+            help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT}); in a later "
+            "run, add the dashboard",
         )  # fmt: skip
         command.add_argument(
             "--instance", metavar="NAME", type=_instance, default="lan",

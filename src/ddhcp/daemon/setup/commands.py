@@ -22,17 +22,15 @@ from ...console.errors import StartError
 from ...ctl.connection import CtlError
 from ...ctl.daemon_client import Object
 from ...settings import Settings, combine, load, names, parse, schema
-from ...settings.listen_address import ANY, ListenAddress
 from ...settings.value_types import toml
 from ..api.findings import FAILING
 from ..api.subnet_redundancy import UNREADY
-from ..http.service import require_libraries
 from ..links.interfaces import get_interface, interface_with_address
 from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
 from . import first_policy, join_token, notify, summary, switches
-from .arguments import DASHBOARD_PORT, build_parser
+from .arguments import build_parser
 from .change_over import ChangeOver
 from .dialogue import Dialogue
 from .host import (
@@ -171,6 +169,7 @@ class _Setup:
         if values := switches.wanted_settings(options, instance, link, settings, answers_dns=answers_dns):
             self._dialogue.say(f"Setting {', '.join(values)}, and restarting the server ...")
             switches.provide_certificate(instance, link, values)
+            self._write_token(values, Path(str(settings[schema.KEY_FILE])), is_new=False)
             switches.restart_with(instance, values, has_unit=has_unit)
         instance.start(has_unit=has_unit)
         if not self._is_join and self._has_lost_policy():
@@ -186,6 +185,8 @@ class _Setup:
             return has_unit
         if domain:
             instance.daemon.ask("config-set", values={names.DOMAIN.key: domain})
+        if load(instance.config)[schema.HTTP_LISTEN] is None:
+            self._dialogue.say("This server has no dashboard. To add it: ddhcp init --http")
         self._report_unapplied()
         return has_unit
 
@@ -206,8 +207,11 @@ class _Setup:
             )
 
     def _report_unapplied(self) -> None:
+        given = dict(vars(self._options))
+        if switches.dashboard_address(self._options) in (None, load(self._instance.config)[schema.HTTP_LISTEN]):
+            del given["http"]
         for name in _FIRST_RUN_ONLY:
-            if getattr(self._options, name, None):
+            if given.get(name):
                 remedy = "Use the dashboard or ddhcpctl config."
                 if name in _LOCAL_KEYS:
                     remedy = f"Set {_LOCAL_KEYS[name]} in {self._instance.config}, and restart the server."
@@ -316,12 +320,9 @@ class _Setup:
             schema.KEY_FILE.key: str(instance.file("key")),
         }
         try:
-            require_libraries()
-            # By interface, so that the daemon still starts after the machine is renumbered.
-            values[schema.HTTP_LISTEN.key] = str(ListenAddress(ANY, DASHBOARD_PORT, None, link.interface.name))
-            values[schema.HTTP_TOKEN_FILE.key] = str(instance.file("token"))
+            values |= switches.dashboard_settings(instance, link)
         except StartError as error:
-            self._dialogue.warn(f"there is no dashboard: {error}")
+            self._dialogue.warn(f"there is no dashboard: {error}, and then run `ddhcp init --http`")
         values |= earlier.settings
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
         cable = get_interface(options.server_interface or nearby or "")
@@ -329,7 +330,7 @@ class _Setup:
         chosen = {
             schema.CLIENT_INTERFACES.key: options.client_interface and [x.interface.name for x in self._links],
             schema.SERVER_INTERFACE.key: options.server_interface,
-            schema.HTTP_LISTEN.key: options.http,
+            schema.HTTP_LISTEN.key: switches.dashboard_address(options),
             schema.KEY_FILE.key: self._is_join and str(instance.file("key")),
             schema.PEERS.key: self._is_join and not is_multicast_enough and [options.server],
             schema.WAIT_FOR_POLICY.key: True,
@@ -360,10 +361,14 @@ class _Setup:
             dialogue.confirm("Start anyway?")
 
     def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:
-        key_file, token_file = Path(str(local[schema.KEY_FILE.key])), self._instance.file("token")
+        key_file = Path(str(local[schema.KEY_FILE.key]))
         is_new = secret is not None or not key_file.exists()
         if is_new:
             write_file(key_file, (secret or secrets.token_urlsafe(_KEY_BYTES).encode()) + b"\n")
+        self._write_token(local, key_file, is_new=is_new)
+
+    def _write_token(self, local: Mapping[str, object], key_file: Path, *, is_new: bool) -> None:
+        token_file = self._instance.file("token")
         if local.get(schema.HTTP_TOKEN_FILE.key) == str(token_file) and (is_new or not token_file.exists()):
             write_file(token_file, f"{join_token.dashboard_token(signing_secret(key_file))}\n".encode())
 

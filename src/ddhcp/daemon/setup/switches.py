@@ -1,4 +1,4 @@
-"""DNS answers and TLS, which the set-up commands switch on in their first run or in any later one."""
+"""The dashboard, DNS answers and TLS, which the set-up commands switch on in their first run or in any later one."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from pathlib import Path
 
 from ...console.errors import StartError
 from ...settings import Settings, load, names, schema
+from ...settings.listen_address import ANY, ListenAddress
 from ...settings.toml_syntax import decode
+from ..http.service import require_libraries
 from ..http.tls import server_context
 from . import local_file
+from .arguments import DASHBOARD_PORT
 from .host import Link
 from .instance import Instance, write_file
 
@@ -21,11 +24,30 @@ CERTIFICATE_DAYS = 3650  # nobody is reminded to renew a self-signed certificate
 _CERTIFICATE, _PRIVATE_KEY = "crt", "crt-key"
 
 
+def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
+    """Return the usual values of a dashboard. Raises :class:`StartError` if its packages are missing."""
+    require_libraries()
+    # By interface, so that the daemon still starts after the machine is renumbered.
+    listen = ListenAddress(ANY, DASHBOARD_PORT, None, link.interface.name)
+    return {schema.HTTP_LISTEN.key: str(listen), schema.HTTP_TOKEN_FILE.key: str(instance.file("token"))}
+
+
+def dashboard_address(options: argparse.Namespace) -> str | None:
+    """Return the value of ``--http``, which may also stand alone."""
+    return options.http if isinstance(options.http, str) else None
+
+
 def wanted_settings(
     options: argparse.Namespace, instance: Instance, link: Link, current: Settings, *, answers_dns: bool
 ) -> dict[str, object]:
     """Return the values that the flags change in the ``current`` settings. Raises :class:`StartError`."""
     values: dict[str, object] = {}
+    if current[schema.HTTP_LISTEN] is None and (options.http or options.tls or options.tls_cert):
+        given = {
+            schema.HTTP_LISTEN.key: dashboard_address(options),
+            schema.HTTP_TOKEN_FILE.key: current[schema.HTTP_TOKEN_FILE],
+        }
+        values = {key: given[key] or usual for key, usual in dashboard_settings(instance, link).items()}
     if answers_dns and not current[names.LISTEN]:
         values[names.LISTEN.key] = f"{link.address.ip}:{names.SUGGESTED_PORT}"
     if options.tls_key and not options.tls_cert:
@@ -37,8 +59,6 @@ def wanted_settings(
         files = [str(instance.file(each)) for each in (_CERTIFICATE, _PRIVATE_KEY)]
     else:
         return values
-    if current[schema.HTTP_LISTEN] is None:
-        raise StartError(f"this server has no dashboard to encrypt; set http.listen in {instance.config}")
     pairs = zip((schema.HTTP_CERT_FILE, schema.HTTP_KEY_FILE), files, strict=True)
     return values | {setting.key: file for setting, file in pairs if current[setting] != file}
 

@@ -55,7 +55,7 @@ function SignIn() {
   const [error, setError] = useState("");
   async function submit(event) {
     event.preventDefault();
-    const token = new FormData(event.target).get("token").trim();
+    const token = new FormData(event.target).get("token").trim().replace(/^https?:.*#token=/, "");
     const failure = await signIn(token).then((isKnown) => (isKnown ? "" : "This server does not know that token."), ({ message }) => message);
     setError(plain(failure));
     if (!failure) onSignIn();
@@ -63,7 +63,8 @@ function SignIn() {
   return onSignIn && html`
     <${Dialog} title="Sign in" onClose=${isRequired ? null : onSignIn}>
       <form onSubmit=${submit}>
-        <p class="quiet">The token is in the server's http.token-file. This browser keeps it until you sign out.</p>
+        <p>On a server from <code>ddhcp init</code> or <code>join</code>, run <code>sudo ddhcp init</code> again. It prints a link that signs you in.</p>
+        <p class="quiet">Or paste a token from the server's http.token-file, usually /etc/ddhcp/lan.token. This browser keeps it until you sign out.</p>
         <${Input} label="Token" name="token" type="password" autocomplete="current-password" required pattern="\\s*[!-~]+\\s*" />
         <p class="error" role="alert">${error}</p>
         <div class="actions">
