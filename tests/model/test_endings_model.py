@@ -1,0 +1,25 @@
+"""Verify the rules for RELEASE and DECLINE with SPIN, and show that each is necessary."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from test_failover_model import MODEL, check
+
+pytestmark = pytest.mark.slow
+
+_DEFINITIONS = (MODEL / "endings.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
+RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+
+
+@pytest.mark.parametrize("declines", [0, 1], ids=["release", "decline"])
+def test_an_address_that_was_given_back_is_reused_only_if_its_client_has_not_returned(declines):
+    result = check(f"endings DECLINES={declines}", "-O1")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_omitting_a_rule_gives_a_duplicate_or_loses_a_release(rule):
+    result = check(f"endings DECLINES={int('DECLINE' in rule)} WITHOUT={rule}", "-O0")
+    assert result.stdout.splitlines()[-1] == ("lost release" if rule.endswith("_PROVE") else "duplicate address")
