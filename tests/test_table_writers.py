@@ -27,7 +27,7 @@ ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer":
 # A partner's state machine, whose fields only ``authority/`` writes.
 PARTNER_FIELDS = (
     "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank "
-    "known_term_s idle_since"
+    "known_term_s"
 )
 # Fields that exist only for ddhcpd and older releases.
 COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}
@@ -57,6 +57,15 @@ def test_only_its_writer_changes_a_table() -> None:
 def test_only_authority_reads_what_is_behind_the_states(field: str) -> None:
     readers = {path.parent.name for path in CORE.rglob("*.py") if f".{field}" in path.read_text()}
     assert readers - {"inspection"} == {"authority"}
+
+
+def test_only_the_agreement_and_the_tables_change_how_a_binding_ends() -> None:
+    def is_writer(path: Path) -> bool:
+        nodes = ast.walk(ast.parse(path.read_text()))
+        return any(isinstance(x, ast.Attribute) and x.attr == "ending" and isinstance(x.ctx, ast.Store) for x in nodes)
+
+    writers = {path.name for path in CORE.rglob("*.py") if is_writer(path)}
+    assert writers == {"expiry_agreement.py", "lease.py", "leases.py", "restore.py"}
 
 
 def test_the_rules_name_existing_methods() -> None:

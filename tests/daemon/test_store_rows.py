@@ -49,6 +49,8 @@ _LEASES = st.builds(
     has_agreed=st.booleans(),
     relay_info=st.binary(max_size=255),
     fqdn_flags=st.integers(-1, 255),
+    stamp=st.integers(-1, 2**32 - 1),
+    peer_stamps=st.binary(max_size=64),
 )
 _BLOCKS = st.builds(StoredBlock, index=st.integers(0, 2**24), promised_until=_INSTANTS_S)
 _CLAIMS = st.builds(
@@ -151,6 +153,8 @@ def test_the_time_of_the_last_run_is_known_only_until_the_next_boot(tmp_path, mo
         "update lease set has_agreed = 'yes'",
         "update lease set relay_info = 5",
         "update lease set fqdn_flags = 256",
+        "update lease set stamp = -2",
+        "update lease set peer_stamps = 1",
         "update lease set address = 1 << 62",
         "update block set promised_until = x'00'",
         "update block set promised_until = 9e999",

@@ -16,6 +16,7 @@ def section(first):
     found.claim_s, found.asks, found.answers, found.digest = 3, 4, 5, 6
     record = AddressRecord(first + 3, 9, NODE)
     record.state, record.flags, record.remaining_s, record.term_s, record.age_s, record.granted_ago_ms = range(1, 7)
+    record.stamp = 7
     record.fqdn_flags, record.chaddr, record.identity, record.hostname, record.relay_info = 1, NODE, b"id", b"h", b"r"
     found.records.append(record)
     return found

@@ -128,6 +128,8 @@ class StoredLease:
     (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
     binding yet. ``has_agreed``: this node has agreed to end the binding, and does not renew it.
     ``released_at``: when the client of a kept row sent its RELEASE, None if it did not.
+    ``stamp``: 32 bits that change with each stored grant of this node; 0 if there was none, -1 if that is unknown.
+    ``peer_stamps``: the latest stamps of the other replicas.
 
     Not every renewal is persisted. A row covers renewals of at most ``granted_s`` seconds that end by ``held_until``,
     so after a crash the lease may run until :meth:`latest_end`.
@@ -151,6 +153,8 @@ class StoredLease:
     fqdn_flags: int
     released_at: float | None
     ipv6: Binding6 | None
+    stamp: int
+    peer_stamps: bytes
 
     @property
     def binding6(self) -> Binding6:
@@ -182,6 +186,8 @@ class StoredLease:
         fqdn_flags: int = -1,
         released_at: float | None = None,
         ipv6: Binding6 | None = None,
+        stamp: int = -1,
+        peer_stamps: bytes = b"",
     ) -> None:
         self.address = address
         self.identity = identity
@@ -201,6 +207,8 @@ class StoredLease:
         self.ipv6 = read_relay_field(address, identity, relay_info)[1] if relay_info else ipv6
         self.fqdn_flags = fqdn_flags
         self.released_at = released_at
+        self.stamp = stamp
+        self.peer_stamps = peer_stamps
 
 
 @dataclass(slots=True, frozen=True)

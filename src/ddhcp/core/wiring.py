@@ -13,6 +13,7 @@ from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
 from .bindings.ended_reservations import EndedReservations
 from .bindings.expiry_agreement import ExpiryAgreement
+from .bindings.grant_order import GrantOrder
 from .bindings.granting import Granting
 from .bindings.lead_time import AckGate
 from .bindings.lease_time import LeaseTimes
@@ -165,8 +166,9 @@ class Components(State):
 
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
-        agreement = ExpiryAgreement(self, partners, publisher)
-        merger = RecordMerger(self, publisher, agreement)
+        order = GrantOrder(self)
+        agreement = ExpiryAgreement(self, partners, order, publisher)
+        merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
         ack_gate = self.ack_gate = AckGate(self, lease_times, publisher)
@@ -175,9 +177,9 @@ class Components(State):
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
         self.ended_reservations = EndedReservations(self, publisher, unclaimed)
         granting = self._granting = Granting(
-            self, partners, authority, lease_times, publisher, ack_gate, selector, termination
+            self, partners, authority, lease_times, order, publisher, ack_gate, selector, termination
         )
-        self.restorer = Restorer(self, own_blocks, publisher)
+        self.restorer = Restorer(self, own_blocks, order, publisher)
 
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)

@@ -44,14 +44,14 @@ from .history import write_history
 from .pool_change import BlockKeys
 
 ROWS_PER_STATEMENT: Final = 64  # per statement; limited by the prepared statement cache
-_LEASE_PLACEHOLDERS: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_LEASE_PLACEHOLDERS: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _EMPTY: Final = bytearray()
 _INSERTS: Final = [  # by the number of rows
     "insert or replace into lease values " + ",".join([_LEASE_PLACEHOLDERS] * rows)
     for rows in range(ROWS_PER_STATEMENT + 1)
 ]
 
-_LEASE_VALUES: Final = 17  # per row, in the order of StoredLease's arguments
+_LEASE_VALUES: Final = 20  # per row, in the order of StoredLease's arguments
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 # Unlike dataclasses.astuple, these do not copy the values.
 _peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
@@ -76,7 +76,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags, row.released_at,
+                row.relay_info, row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -253,5 +253,6 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
             bytearray(row.hostname), row.granted_s, held_until, row.generation,
             bytearray(row.allocator) if row.allocator else _EMPTY, row.term_s, 1 if row.is_pending else 0,
             1 if row.has_agreed else 0, bytearray(row.relay_info) if row.relay_info else _EMPTY, row.fqdn_flags,
+            row.stamp, bytearray(row.peer_stamps) if row.peer_stamps else _EMPTY,
         )  # fmt: skip
     db.execute(_INSERTS[len(rows)], values)

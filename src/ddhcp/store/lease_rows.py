@@ -12,7 +12,7 @@ from ..primitives.identifiers import MAX_SLOT
 # which is cheaper to construct than a string.
 _LEASES = """
 select address, identity, chaddr, iif(state = 'leased', 0, state), expires_at, hostname, granted_s, held_until,
-    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags
+    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags, stamp, peer_stamps
 from lease
 """
 _STATES: Final = {name.encode(): name for name in ("kept", "released", "expired", "declined", "free")}
@@ -46,7 +46,7 @@ def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
 def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -> StoredLease | None:
     """Return the lease in a row, or None if the row is invalid: SQLite stores any type in any column."""
     address, identity, chaddr, state, expires_at, hostname, granted_s, held_until = row[:8]
-    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags = row[8:]
+    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags, stamp, peer_stamps = row[8:]
     if isinstance(state, int):
         name: str | None = _LEASED
     else:
@@ -77,6 +77,10 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         or len(relay_info) > _MAX_TEXT_BYTES
         or not isinstance(fqdn_flags, int)
         or not -1 <= fqdn_flags <= _MAX_UINT8
+        or not isinstance(stamp, int)
+        or not -1 <= stamp <= _MAX_UINT32
+        or not isinstance(peer_stamps, bytes)
+        or len(peer_stamps) > _MAX_TEXT_BYTES
         or not 0 <= address <= MAX_SLOT  # a rowid is always an integer
     ):
         return None
@@ -84,5 +88,5 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         address, identity, chaddr, name, expires_at + to_boot, hostname, interned.setdefault(granted_s, granted_s),
         held_until + to_boot if granted_s else 0.0, 0, generation, interned.setdefault(allocator, allocator),
         interned.setdefault(term_s, term_s), is_pending != 0, has_agreed != 0, relay_info, fqdn_flags,
-        held_until + to_boot if held_until and not granted_s and name == "kept" else None,
+        held_until + to_boot if held_until and not granted_s and name == "kept" else None, None, stamp, peer_stamps,
     )  # fmt: skip

@@ -90,5 +90,9 @@ MIGRATIONS = (
     alter table node add column has_resigned integer not null default 0;
     """,
     "",  # the tables stay, and wide_slots.py rewrites their rows
+    """
+    alter table lease add column stamp integer not null default -1;
+    alter table lease add column peer_stamps blob not null default x'';
+    """,
 )
 WIDE_SLOTS_SINCE = 9

@@ -15,6 +15,7 @@ from ._errors import DecodeError
 MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
 NOT_LOST: Final = 0xFFFFFFFF  # in place of the seconds since a data loss, for a member that had none
 MAX_IDENTITY: Final = 256
+NO_STAMP: Final = -1  # in the records of versions before 0.6
 
 # States of a record.
 RECORD_FREE: Final = 0
@@ -49,6 +50,7 @@ _RECORD: Final = struct.Struct("!II16sBBIIIIh16sHBB")
 _SECTION_SIZE: Final[int] = _SECTION.size
 _MEMBER_SIZE: Final[int] = _MEMBER.size
 _RECORD_SIZE: Final[int] = _RECORD.size
+_STAMP_SIZE: Final = 4
 _FIELD_HEAD_SIZE: Final = 3
 _LAST_MEMBER_STATE: Final = 2
 _NO_CHADDR: Final = bytes(16)
@@ -79,6 +81,7 @@ class AddressRecord:
     identity: bytes
     hostname: bytes
     relay_info: bytes
+    stamp: int
 
     def __init__(self, address: Address, generation: int, allocator: NodeIdentity) -> None:
         self.address = address
@@ -87,12 +90,14 @@ class AddressRecord:
         self.state = RECORD_FREE
         self.flags = self.remaining_s = self.term_s = self.age_s = self.granted_ago_ms = 0
         self.fqdn_flags = -1
+        self.stamp = NO_STAMP
         self.chaddr = _NO_CHADDR
         self.identity = self.hostname = self.relay_info = b""
 
     def size(self) -> int:
         """Return the lease record's encoded size in bytes."""
-        return _RECORD_SIZE + len(self.identity) + len(self.hostname) + len(self.relay_info)
+        fixed_size = _RECORD_SIZE if self.stamp == NO_STAMP else _RECORD_SIZE + _STAMP_SIZE
+        return fixed_size + len(self.identity) + len(self.hostname) + len(self.relay_info)
 
 
 @dataclass(slots=True, init=False)
@@ -169,6 +174,9 @@ def write_block_section(section: BlockSection) -> bytes:
             len(record.identity), len(record.hostname), len(record.relay_info),
         )  # fmt: skip
         parts += (head, record.identity, record.hostname, record.relay_info)
+    for record in section.records:  # after all records, where older versions do not look
+        if record.stamp != NO_STAMP:
+            parts.append(record.stamp.to_bytes(_STAMP_SIZE, "big"))
     return b"".join(parts)
 
 
@@ -185,6 +193,10 @@ def read_block_section(value: bytes) -> BlockSection:
         record = _read_record(value, position)
         section.records.append(record)
         position += record.size()
+    if len(value) >= position + count * _STAMP_SIZE:
+        for record in section.records:
+            record.stamp = int.from_bytes(value[position : position + _STAMP_SIZE], "big")
+            position += _STAMP_SIZE
     return section
 
 

@@ -78,7 +78,7 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
         record.remaining_s, record.term_s = each.remaining_s, each.term_s
         record.age_s, record.granted_ago_ms = each.age_s, each.granted_ago_ms
         record.chaddr, record.identity = each.chaddr, each.identity
-        record.hostname, record.relay_info = each.hostname, each.relay_info
+        record.hostname, record.relay_info, record.stamp = each.hostname, each.relay_info, each.stamp
         copy.records.append(record)
     return copy
 

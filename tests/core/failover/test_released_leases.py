@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
 from test_suspend_resume import suspend_and_resume
 
 from ddhcp.core import events as e
+from ddhcp.core.config import NEVER
 from ddhcp.dhcp import constants as c
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
 
@@ -38,6 +40,61 @@ def test_a_release_outlasts_a_restart():
     lan.start(0)
     heal(lan)
     assert lan.storing(lan.held[client]) == []
+
+
+STEPS = {
+    "restart": lambda lan: lan.start(0),
+    "peer-down": lambda lan: lan.declare_down(1, at=0),
+    "return": lambda lan: lan.start(1),
+    "lead-time": lambda lan: lan.run_for(620),
+}
+
+
+def released_after_a_crash(lan):
+    """Let a client of each server release its lease at server 0, after server 1 has lost its power."""
+    clients = list(lan.held) or lan.arrive(1, at=0) + lan.arrive(1, at=1)
+    lan.run_for(60)
+    lan.kill(1)
+    for client in clients:
+        lan.give_back(client, at=0)
+
+
+@pytest.mark.parametrize(
+    "steps", ["return", "restart return", "peer-down return", "restart peer-down restart return", "peer-down lead-time"]
+)
+def test_an_address_released_while_the_partner_has_no_power_becomes_free(steps):
+    lan = VirtualLan()
+    released_after_a_crash(lan)
+    for step in steps.split():
+        STEPS[step](lan)
+    assert len(lan.arrive(126)) == 126
+
+
+def test_leases_from_before_an_upgrade_are_freed_like_the_others():
+    lan = VirtualLan()
+    lan.arrive(1, at=0), lan.arrive(1, at=1)
+    for number, disk in enumerate(lan.disks):
+        lan.stop(number)
+        disk.leases.update({address: replace(row, stamp=-1, peer_stamps=b"") for address, row in disk.leases.items()})
+        lan.start(number)
+    released_after_a_crash(lan)
+    lan.start(1)
+    assert len(lan.arrive(126)) == 126
+
+
+@pytest.mark.parametrize(("settings", "splits_lan"), [({"peer_down_after_s": NEVER}, True), ({}, False)])
+def test_peer_down_frees_no_released_address_that_the_partner_can_have_granted_again(settings, splits_lan):
+    lan = VirtualLan(**settings)
+    (client,) = lan.arrive(1, at=0)
+    lan.partition(splits_lan=splits_lan)
+    lan.run_for(100)
+    lan.give_back(client, at=0)
+    assert lan.reboot([client], at=1) == {LEASE_S}
+    lan.kill(1)
+    lan.run_for(200)
+    lan.declare_down(1, at=0)
+    lan.run_for(620)
+    assert is_withheld(lan, client)
 
 
 def test_a_stored_release_frees_nothing_early_since_the_wall_clock_dates_it():
@@ -123,8 +180,10 @@ def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
     lan.run_for(60)
     lan.stop(2)
     lan.cut = lambda sender, receiver: True
+    lan.reboot([client], at=1)
+    lan.run_for(5)
     lan.give_back(client, at=0)
-    lan.start(1)  # it cannot tell whether it renewed the lease before this
+    lan.start(1)  # it cannot prove that its grant came first
     heal(lan)
     lan.start(2)
     lan.run_for(60)
@@ -139,8 +198,10 @@ def test_a_release_in_doubt_outlasts_the_expiry_whichever_member_frees_the_addre
     lan.run_for(60)
     lan.kill(2)
     lan.cut = lambda sender, receiver: True
+    lan.reboot([client], at=1 - at)
+    lan.run_for(5)
     lan.give_back(client, at=at)
-    lan.start(1 - at)  # it cannot tell whether it renewed the lease before this
+    lan.start(1 - at)  # it cannot prove that its grant came first
     heal(lan)
     lan.declare_down(2, at=0)
     lan.run_for(2 * LEASE_S)
@@ -250,7 +311,7 @@ def test_a_step_of_the_wall_clock_does_not_undo_a_release(servers, renewed_at):
     lan.run_for(60)
     lan.start(1)
     assert lan.storing(lan.held[client]) == []
-    assert is_withheld(lan, client)
+    assert len(lan.arrive(126)) == 126
 
 
 @pytest.mark.parametrize("trips", range(1, 10))

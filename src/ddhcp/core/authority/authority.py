@@ -157,7 +157,7 @@ class Authority(Component):
     def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may have renewed an ended binding, or freed and reassigned its address, unheard."""
         was_absent, partners = not self._standing.state.is_confirmed, self._partners
-        if not ended.has_agreed:
+        if not ended.ending.has_agreed:
             return was_absent
         # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
         is_left = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
@@ -191,12 +191,12 @@ class Authority(Component):
         if not state.is_serving:
             return self.owner_address(index)
         lease = self._leases.at(address)
-        if lease is not None and is_taken(lease.state) and not lease.has_agreed:
+        if lease is not None and is_taken(lease.state) and not lease.ending.has_agreed:
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state)
             if not is_void_offer:  # else the address is as free as before, and its allocator decides
                 return None if self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
-        if lease is not None and lease.has_agreed and not self.is_reserved_everywhere(address, replicas):
+        if lease is not None and lease.ending.has_agreed and not self.is_reserved_everywhere(address, replicas):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
         if self._may_bind(address, state):
             return SELF

@@ -147,10 +147,15 @@ class Partners(Component):
             return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
         return reuse is Reuse.YES and lease.since > peer.failed_at
 
-    def was_idle(self, node: NodeIdentity, since: float) -> bool:
-        """Return whether a member was stopped from an instant until the start of its running process."""
-        peer = self._peers.partners.get(node)
-        return peer is not None and peer.idle_since <= since
+    def counts_as_off_since(self, peer: Peer, at: float) -> bool:
+        """Return whether a partner that is down has been silent on all links since before an instant.
+
+        Only a client that changes sides in a partition can have reached it since, which the timer accepts anyway.
+        """
+        silent_at = max(
+            peer.failed_at, peer.heard_at, peer.beacon_at + MISSED_BEACONS * self._context.config.heartbeat_s
+        )
+        return self.has_timer and bool(peer.partner_address) and peer.is_down and silent_at < at
 
     def renewals_end_at(self, replicas: ReplicaSet) -> float:
         """Return when the last lease ends that a partner can have renewed after it was declared down."""
@@ -205,19 +210,12 @@ class Partners(Component):
 
     def on_handover(self, peer: Peer) -> None:
         """Count a partner as stopped."""
-        peer.has_handed_over, peer.idle_since = True, peer.stopped_at
+        peer.has_handed_over = True
         self._context.internal_events.append(PeerChanged(peer))
 
-    def on_restart(self, peer: Peer) -> None:
-        """Allow for grants that a peer's former process has not told."""
-        if not peer.has_handed_over:
-            peer.idle_since = math.inf
-
-    def on_sync(self, peer: Peer, sequence: int, *, is_stopping: bool) -> None:
+    def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
         peer.is_stopping, peer.known_term_s = is_stopping, self._context.configured_term_s
-        if peer.has_handed_over and sequence != peer.sequence + (0 if is_stopping else 1):
-            peer.idle_since = math.inf  # each start advances the sequence, so another process may have run
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
@@ -251,7 +249,7 @@ class Partners(Component):
         peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
-        peer.has_handed_over, peer.idle_since = False, math.inf
+        peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
 
     def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:

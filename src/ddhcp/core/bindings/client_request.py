@@ -51,6 +51,10 @@ class Applicant:
         """Return whether a lease is known to hold this client's host name and FQDN flags."""
         return False
 
+    def is_renewing(self) -> bool:
+        """Return whether the client is known to be using the address. A forwarded request does not tell."""
+        return False
+
     def lease_time_s(self) -> int:
         """Return the lease time that the policy gives this client, which may have requested one."""
         return self.lease_s
@@ -91,6 +95,9 @@ class ClientRequest(Applicant):
     is_discover: bool  # it wants an offer
     is_selecting: bool  # it accepts an offer
     repeater: bytes  # the source of its frame, if a Wi-Fi repeater has put its own MAC address there; else b""
+
+    def is_renewing(self) -> bool:
+        return self.in_use != 0
 
     def answers_as(self, mac: bytes, address: Address) -> bool:
         # A repeater answers for all devices behind it, so it stands for this one only at the client's own address.

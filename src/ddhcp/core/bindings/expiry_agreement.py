@@ -14,22 +14,25 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..authority.partners import Partners
+from ..records import StoredMember
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, TRANSIT_S
+from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
+from .grant_order import ROUNDING_S, GrantOrder, Order
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
 
 class ExpiryAgreement(Component):
-    """Lets replicas agree that a binding has ended. ``Lease.agreed_by`` is not None while this node proposes."""
+    """Lets replicas agree that a binding has ended. It makes the transitions of ``Lease.ending``."""
 
-    def __init__(self, state: State, partners: Partners, publisher: Publisher) -> None:
+    def __init__(self, state: State, partners: Partners, order: GrantOrder, publisher: Publisher) -> None:
         super().__init__(state)
+        self._order = order
         self._partners = partners
         self._publisher = publisher
         self._retry: Timers[BlockIndex] = Timers()  # by block
@@ -40,10 +43,20 @@ class ExpiryAgreement(Component):
             self._publisher.report_end(lease, how)
             self._leases.keep(lease, lease.expires_at + margin_s(lease))
 
+    def release(self, lease: Lease, sent_at: float, now: float) -> None:
+        """End a suspended or declined binding early. ``sent_at``: the earliest that its client can have said so."""
+        if lease.renewed_at > sent_at:  # the client may have returned while the message was under way
+            lease.peer_stamps = b""
+        if lease.granted_at <= sent_at:
+            lease.ending = lease.ending.released(sent_at)
+        self.advance(lease, now)
+        if self._leases.binding(lease.address) is not None:
+            self._publisher.save(lease.address)
+
     def advance(self, lease: Lease, now: float) -> None:
         """Take the next step towards freeing the address of an ended or declined binding."""
-        is_released = _is_released(lease)
-        if lease.expires_at > now and not is_released:
+        ending = lease.ending
+        if lease.expires_at > now and not ending.is_early:
             return
         replicas = self._replica_sets.at(lease.address)
         if not self._context.has(Safeguard.ENDED_LEASES):
@@ -52,16 +65,15 @@ class ExpiryAgreement(Component):
         not_before = self._unknown_grants_end_at(lease, replicas)
         if not_before > now:
             self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
-        agreed_by = lease.agreed_by or ()
         voters = [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
-        if all(peer.address in agreed_by for peer in voters):
-            if not_before <= now and (lease.doubted_at is None or lease.expires_at <= now):
+        if all(ending.has_vote_of(peer.address) for peer in voters):
+            if not_before <= now:
                 self._free(lease, replicas, now)
             return
-        is_due = is_released or (not_before <= now and self._replica_sets.is_leader(replicas))
+        is_due = ending.is_early or (not_before <= now and self._replica_sets.is_leader(replicas))
         are_current = not any(peer.is_unreachable or peer.address in replicas.uncompared for peer in voters)
-        if lease.agreed_by is None and is_due and are_current:
-            lease.agreed_by = ()
+        if not ending.is_proposed and is_due and are_current:
+            lease.ending = ending.proposed()
             self._publisher.send(lease.address, now)
 
     def _unknown_grants_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
@@ -70,21 +82,29 @@ class ExpiryAgreement(Component):
             lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
         ):
             return -math.inf
-        if lease.released_at is not None and lease.released_at > replicas.lost_at:
-            return -math.inf
-        lost = [x.node for x in replicas.members.values() if x.lost_at is not None and not x.is_cleared]
-        if all(x is not None and self._partners.cannot_have(x, lease, replicas) for x in map(self._peers.get, lost)):
+        lost = [x for x in replicas.members.values() if not x.is_cleared]
+        if not any(self._may_have_granted(member, lease, replicas) for member in lost):
             return -math.inf
         lease_s = with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
         return max(replicas.lost_at + lease_s, self._partners.renewals_end_at(replicas))
 
+    def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
+        """Return whether a lost member can have granted a binding, and after its release if there is one."""
+        peer, ending = self._peers.get(member.node), lease.ending
+        if member.lost_at is None or (peer is not None and self._partners.cannot_have(peer, lease, replicas)):
+            return False
+        if not ending.is_early or not self._order.is_timed(lease):
+            return True
+        was_silent = peer is not None and self._partners.counts_as_off_since(peer, ending.released_at)
+        return ending.released_at <= member.lost_at and not was_silent
+
     def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
         if lease.state is DECLINED:
-            if lease.released_at is None:
+            if not lease.ending.is_early:
                 self._leases.taint(lease.address)
             self._leases.forget(lease)
         else:
-            self._leases.end(lease, LeaseState.EXPIRED if lease.last_release() is None else LeaseState.RELEASED, now)
+            self._leases.end(lease, LeaseState.RELEASED if lease.ending.is_released else LeaseState.EXPIRED, now)
         if replicas.peers:
             self._context.count_for(lease.address, "leases_reclaimed")
         self._publisher.publish(lease.address, REASSIGN, now)
@@ -94,30 +114,28 @@ class ExpiryAgreement(Component):
 
     def on_proposal(self, lease: Lease, record: AddressRecord) -> None:
         """Accept a replica's proposal to end a binding, unless the lease is active here and was not released."""
-        if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
+        if lease.ending.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
             return
-        if _is_released(lease) and not record.flags & wire.IS_RELEASED:
+        if lease.ending.is_early and not record.flags & wire.IS_RELEASED:
             return  # this node proposes the end itself; if both agreed, neither could serve a client that returns
         self.suspend(lease, "released")
-        lease.has_agreed = True
+        lease.ending = lease.ending.agreed(True)
         self._publisher.save(lease.address)
 
     def on_agreed(self, lease: Lease, record: AddressRecord, member: NodeIdentity, now: float) -> None:
         """Count a replica's agreement to end a binding, or cancel the proposal if the client is still active."""
         if lease.state is LEASED:
-            self.cancel(lease, now)
+            self._cancel(lease, now)
             return
         self._leases.extend(lease, now + record.remaining_s)
-        if record.flags & wire.IS_RELEASED and lease.last_release() is None:
-            lease.doubted_at = -math.inf  # the member does not date the release, so it voids no grant
-        released_at = lease.released_at
-        if released_at is not None and (
-            lease.doubted_at is not None or self._may_follow(released_at, record, member, now)
-        ):
-            lease.doubted_at = released_at
-            self.cancel(lease, now)
-        elif lease.agreed_by is not None and member not in lease.agreed_by and self._counts(lease, record):
-            lease.agreed_by = (*lease.agreed_by, member)
+        if record.flags & wire.IS_RELEASED:
+            lease.ending = lease.ending.reported()
+        ending = lease.ending
+        if ending.is_early and self._order.of(record, member, lease, now) is not Order.BEFORE:
+            lease.ending = ending.doubted()
+            self._cancel(lease, now)
+        elif ending.is_proposed and not ending.has_vote_of(member) and self._counts(lease, record):
+            lease.ending = ending.accepted_by(member)
             self.advance(lease, now)
 
     def _counts(self, lease: Lease, record: AddressRecord) -> bool:
@@ -125,37 +143,34 @@ class ExpiryAgreement(Component):
         peers = self._replica_sets.at(lease.address).peers
         return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
 
-    def _may_follow(self, released_at: float, record: AddressRecord, member: NodeIdentity, now: float) -> bool:
-        """Return whether a member's last grant can be later than a release, so that the client may have come back."""
-        if not record.flags & wire.HAS_GRANTED and self._partners.was_idle(member, released_at):
-            return False
-        is_measured = released_at >= self._context.absence.clock_resumed_at
-        return not is_measured or record.granted_ago_ms / 1000 < (now - released_at) * (1 + DRIFT)
+    def on_adopted(self, lease: Lease, record: AddressRecord) -> None:
+        """Follow a higher generation, which voids all agreements but its sender's.
 
-    def propose_again(self, lease: Lease, record: AddressRecord, now: float) -> None:
-        """Propose the end of a released binding anew, because a higher generation has voided all agreements."""
-        lease.agreed_by, lease.has_agreed = None, bool(record.flags & wire.HAS_AGREED)
-        self._leases.extend(lease, now + record.remaining_s)
-        self._publisher.save(lease.address)
-        if record.state == wire.RECORD_LEASED or lease.released_at is not None:
-            self.on_release_missed(lease)
+        The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
+        """
+        has_agreed = bool(record.flags & wire.HAS_AGREED) and lease.state is not LEASED
+        lease.ending = lease.ending.withdrawn().agreed(has_agreed)
 
-    def on_release_missed(self, lease: Lease) -> None:
-        """Tell a member of a release that it has missed, also if the proposal was withdrawn in doubt."""
-        lease.released_at = lease.last_release()
+    def uphold_release(self, lease: Lease, record: AddressRecord) -> None:
+        """Have a release proposed again. One that is in doubt is proposed only to a member that has missed it."""
+        if record.state == wire.RECORD_LEASED:
+            lease.ending = lease.ending.reasserted()
         self._replica_sets.to_review[self._context.pool.index_of(lease.address)] = None
 
-    def doubt_release(self, lease: Lease, until: float) -> None:
-        """Tell the members of a release, but keep the address for as long as a lease that one of them stores."""
-        lease.doubted_at = lease.last_release()
-        self._leases.extend(lease, until)
-        self._publisher.save(lease.address)
-        self.on_release_missed(lease)
+    def on_client_returned(self, lease: Lease, until: float, now: float) -> None:
+        """Let an ended binding run again, because it runs ``until`` then at a member. An agreement stays in force."""
+        was_proposed, lease.ending = lease.ending.is_proposed, lease.ending.superseded()
+        if lease.state is KEPT and not lease.ending.has_agreed and until > now + ROUNDING_S:
+            # The margin must not become lease time, or replicas would prolong each other's records for ever.
+            until = max(until, lease.expires_at - margin_s(lease))
+            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
+            self._publisher.send(lease.address, now)  # the record may be stale, and a third member know of a release
+        if was_proposed:
+            self._cancel(lease, now)
 
-    def cancel(self, lease: Lease, now: float) -> None:
-        """Withdraw a proposal to end a binding, and let the replica set members that agreed renew again."""
-        lease.agreed_by = lease.released_at = None
-        if not lease.has_agreed:
+    def _cancel(self, lease: Lease, now: float) -> None:
+        """Let the members that have agreed to end a binding renew it again."""
+        if not lease.ending.has_agreed:
             self._publisher.publish(lease.address, REAFFIRM, now)
 
     def review(self, index: BlockIndex, now: float) -> None:
@@ -172,8 +187,3 @@ class ExpiryAgreement(Component):
         """Continue freeing the addresses that waited for a lost replica's leases to expire."""
         while (index := self._retry.pop(now)) is not None:
             self.review(index, now)
-
-
-def _is_released(lease: Lease) -> bool:
-    """Return whether a lease's client released it after this node last granted it."""
-    return lease.released_at is not None and lease.released_at >= lease.granted_at

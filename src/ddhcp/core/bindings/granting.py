@@ -15,9 +15,10 @@ from ..ipv6.binding import Binding6
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease
+from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease
 from ..state.relation import has_hardware, key_to_keep
 from .client_request import Applicant, ClientRequest
+from .grant_order import GrantOrder
 from .lead_time import AckGate, Reply
 from .lease_time import FIRST_LEASE_S, REPEATED_S, TO_GRANT, LeaseTimes, Length, begins_binding
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -42,6 +43,7 @@ class Granting(Component):
         partners: Partners,
         authority: Authority,
         lease_times: LeaseTimes,
+        order: GrantOrder,
         publisher: Publisher,
         ack_gate: AckGate,
         selector: ReplicaSelector,
@@ -51,6 +53,7 @@ class Granting(Component):
         self._partners = partners
         self._authority = authority
         self._lease_times = lease_times
+        self._order = order
         self._publisher = publisher
         self._ack_gate = ack_gate
         self._selector = selector
@@ -66,9 +69,8 @@ class Granting(Component):
             return
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
-        elif not self._replica_sets.at(address).is_connected():
-            # The client may have released the lease at a missing member. Only a stored grant outranks that release.
-            lease.held_until = 0.0
+        elif self._is_shared(address):
+            lease.held_until = 0.0  # the REQUEST needs a stamp, although some clients' looks like a renewal
         if name and name != lease.hostname:
             lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
 
@@ -102,7 +104,7 @@ class Granting(Component):
         if is_first:
             lease.since, lease.place = now, SELF
             self._partners.note_bound(now)
-        self._record(lease, length.seconds, step, SELF if client.peer is None else client.peer.address, now)
+        self._record(lease, client, length.seconds, step, now)
         if not step and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
         if other is not None:
@@ -141,35 +143,44 @@ class Granting(Component):
         return lease
 
     def leave_former(self, former: Address, chosen: Address, key: bytes, now: float) -> None:
-        """End the binding that an IA had when it asked for the slot that its Reply grants."""
+        """End the binding that an IA had, but no longer named when it asked for the slot that its Reply grants."""
         other = self._leases.at(former)
         if other is not None and other.identity == key:
             self._leave(other, chosen, None, now)
 
-    def _record(self, lease: Lease, granted_s: int, step: int, at: NodeIdentity, now: float) -> None:
+    def _record(self, lease: Lease, client: Applicant, granted_s: int, step: int, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
+        at = SELF if client.peer is None else client.peer.address
         address, has_moved = lease.address, lease.place != at
         if has_moved:
             self._publisher.report_location(lease, at, now)
         slack_s = self._context.config.renewal_slack_s
         is_changed = not lease.held_until or granted_s > lease.granted_s
         if step:
+            self._order.stamp(lease)
             lease.cover(granted_s, slack_s)
             self._publisher.publish(address, step, now)
             return
-        if lease.is_covered(granted_s):
+        # The client may have released the lease at another member. Only a stored stamp outranks that release.
+        may_follow_release = not client.is_renewing() and self._is_shared(address)
+        if lease.is_covered(granted_s) and not may_follow_release:
             claim = self._lease_times.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
+            self._order.stamp(lease)
             lease.cover(granted_s, slack_s)
             self._publisher.save(address)
         # A partner with another configuration answers for the lease as long as it takes the last grant for its own.
         partners = self._peers.partners
         is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
-        if is_changed or lease.is_pending or is_move_urgent:
+        if is_changed or lease.is_pending or is_move_urgent or (may_follow_release and at == SELF):
             self._publisher.send(address, now)
         else:
             self._publisher.send_renewal(lease, now)
+
+    def _is_shared(self, address: Address) -> bool:
+        """Return whether another node stores an address's record, even one that is down."""
+        return self._context.has_partner or len(self._replica_sets.at(address).members) > 1
 
     def describe(self, lease: Lease, key: bytes, ipv6: Binding6, now: float) -> None:
         """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""
@@ -198,14 +209,14 @@ class Granting(Component):
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
-        elif other.state is LEASED:
+        elif other.state is LEASED or (other.state is KEPT and client is None and not other.ending.is_released):
             # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
             if chosen >= FIRST_SLOT and client is not None and (client.peer is None or client.peer.partner_address):
                 return
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
             is_moved = isinstance(client, ClientRequest) and not client.is_discover and self._is_moved(other, chosen)
-            self._termination.release(other.address, now, is_relayed=may_return and not is_moved)
+            self._termination.release(other.address, now, is_delayed=may_return and not is_moved)
 
     def _is_moved(self, other: Lease, chosen: Address) -> bool:
         """Return whether every member would refuse a client its old address, so that no grant can be on its way."""

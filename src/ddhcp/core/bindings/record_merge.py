@@ -8,59 +8,27 @@ from __future__ import annotations
 
 import logging
 import math
-from typing import Final
 
 from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..ipv6.binding import read_relay_field
-from ..state.blocks import DRIFT, TRANSIT_S
 from ..state.component import Component, State
-from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, UNIDENTIFIED, Lease, LeaseState
 from ..state.relation import relation
 from .expiry_agreement import ExpiryAgreement
+from .grant_order import ROUNDING_S, GrantOrder, Order, expires_by_senders_grant, was_granted_after_decline
 from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
-
-_DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
-ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
-PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)
-
-
-def _expires_by_senders_grant(record: AddressRecord) -> bool:
-    """Return whether a record dates its sender's last grant, and nothing has prolonged the lease since."""
-    is_prolonged = record.remaining_s + record.granted_ago_ms / 1000 > record.term_s + ROUNDING_S
-    return bool(record.flags & _DATES_GRANT) and not is_prolonged
-
-
-def _has_agreed_too_soon(ours: Lease, record: AddressRecord, now: float) -> bool:
-    """Return whether a member accepted a release that predates its last grant. A proposal does not date the release."""
-    is_dated = record.flags & _DATES_GRANT and not record.flags & wire.IS_AGE_OF_GRANT
-    if (
-        ours.released_at is None
-        or not is_dated
-        or record.flags & wire.IS_RELEASED
-        or not record.flags & wire.HAS_AGREED
-    ):
-        return False
-    granted_at = now - record.granted_ago_ms / 1000
-    return ours.released_at + 2 * TRANSIT_S < granted_at and now < granted_at + record.term_s
-
-
-def _was_accepted_later(ours: Lease, declined: AddressRecord, now: float) -> bool:
-    """Return whether a client got an address again, beyond a partition, after it had declined the sender's grant."""
-    granted_at = now - declined.granted_ago_ms / 1000 * (1 + DRIFT)
-    is_later = bool(declined.flags & _DATES_GRANT) and ours.renewed_at > granted_at + PAUSE_AFTER_DECLINE_S / 2
-    return is_later and relation(ours, declined.identity, declined.chaddr).owns
 
 
 class RecordMerger(Component):
     """Merges lease records received from replicas into the lease table."""
 
-    def __init__(self, state: State, publisher: Publisher, agreement: ExpiryAgreement) -> None:
+    def __init__(self, state: State, order: GrantOrder, publisher: Publisher, agreement: ExpiryAgreement) -> None:
         super().__init__(state)
+        self._order = order
         self._publisher = publisher
         self._agreement = agreement
 
@@ -77,11 +45,8 @@ class RecordMerger(Component):
             until = min(ours.expires_at, now + record.remaining_s)
             self._decisions.outcomes.contest(record.address, (ours.chaddr, record.chaddr), until, now)
         if order < 0:
-            if (
-                ours is not None
-                and record.state == wire.RECORD_LEASED
-                and relation(ours, record.identity, record.chaddr).owns
-            ):
+            is_running = record.state == wire.RECORD_LEASED
+            if ours is not None and is_running and relation(ours, record.identity, record.chaddr).owns:
                 self._on_renewed(ours, record, sender, now)
             return True
         if order > 0:
@@ -89,16 +54,14 @@ class RecordMerger(Component):
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
                 return False
-            if ours is not None and self._release_stands(ours, record, now):
-                # Rule 4. A member that missed the release cancels its proposal, which this node then repeats.
-                self._leases.set_version(record.address, record.generation, self._allocator_of(record))
-                self._agreement.propose_again(ours, record, now)
-            else:
-                self._adopt(record, ours, sender, now)
+            self._adopt(record, ours, sender, now)
             ours = self._leases.binding(record.address)
-        elif ours is not None and (record.state == wire.RECORD_LEASED or _has_agreed_too_soon(ours, record, now)):
+        elif ours is not None and (record.state == wire.RECORD_LEASED or self._has_agreed_too_soon(ours, record, now)):
+            known_stamps = ours.peer_stamps
             self._on_renewed(ours, record, sender, now)
-            return ours.has_agreed
+            # A member that has stamped its leases after an upgrade has not learned this node's stamps either.
+            lacks_stamp = ours.peer_stamps != known_stamps and not record.flags & wire.IS_CONFIRMED
+            return ours.ending.has_agreed or lacks_stamp
         if ours is None:
             return False
         if record.flags & wire.PROPOSES_END:
@@ -148,7 +111,7 @@ class RecordMerger(Component):
         if record.state == wire.RECORD_DECLINED:
             # The sender lacked the lease, and its probe found the client.
             is_found = record.identity in (keys.for_conflict(ours.chaddr), keys.for_conflict(UNIDENTIFIED))
-            return is_found or _was_accepted_later(ours, record, now)
+            return is_found or (self._is_one_holder(ours, record) and was_granted_after_decline(ours, record, now))
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
         is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
         is_same_client = self._is_one_holder(ours, record)
@@ -158,35 +121,16 @@ class RecordMerger(Component):
         is_better_known = is_confirmed and not is_dated
         return (record.state == wire.RECORD_ENDED or is_better_known) and not is_same_client
 
-    def _release_stands(self, ours: Lease, record: AddressRecord, now: float) -> bool:
+    def _release_stands(self, ours: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> bool:
         """Return whether a record is of a binding that was released here, and shows no grant after that."""
-        released_at = ours.last_release()
-        if released_at is None or ours.state is not KEPT or not relation(ours, record.identity, record.chaddr).owns:
+        if ours.state is not KEPT or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
             return False
-        if record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED):
-            return False
-        if record.flags & wire.IS_AGE_OF_GRANT:
-            return now - record.age_s <= released_at
-        # A sender that only stores the lease cannot date the grant. The expiry bounds it.
-        granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
-        if record.flags & _DATES_GRANT:
-            granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
-        # A step of the wall clock looks like a suspension. Only a dated grant that is news gains from that doubt.
-        if _expires_by_senders_grant(record) and abs(granted_at - ours.renewed_at) > ROUNDING_S:
-            released_at -= self._context.absence.missed_since(released_at)
-        return granted_at <= released_at
+        return ours.ending.is_released_here and self._order.of(record, sender, ours, now) is not Order.AFTER
 
-    def _is_hearsay(self, ours: Lease, record: AddressRecord, now: float) -> bool:
-        """Return whether the sender only passes on a released lease, and the members that may have granted it run.
-
-        A suspension prolongs a lease, which looks like a later grant once a third member has copied it.
-        """
-        released_at, replicas = ours.last_release(), self._replica_sets.at(ours.address)
-        if released_at is None or ours.state is not KEPT or record.state != wire.RECORD_LEASED:
-            return False
-        released_at -= self._context.absence.missed_since(released_at)
-        has_not_granted = now - record.granted_ago_ms / 1000 < released_at
-        return has_not_granted and replicas.lost_at < released_at and not any(x.is_unreachable for x in replicas.peers)
+    def _has_agreed_too_soon(self, ours: Lease, record: AddressRecord, now: float) -> bool:
+        """Return whether a member has accepted a release that predates its last grant; a proposal has no date."""
+        is_plain_agreement = record.flags & (wire.HAS_AGREED | wire.IS_RELEASED) == wire.HAS_AGREED
+        return is_plain_agreement and ours.ending.is_early and self._order.is_renewed_since(record, ours, now)
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:
@@ -201,6 +145,10 @@ class RecordMerger(Component):
             self._publisher.report_end(ours)
         if record.state == wire.RECORD_FREE:
             self._adopt_free(record, now)
+        elif ours is not None and is_same_client and self._release_stands(ours, record, sender, now):
+            self._leases.extend(ours, now + record.remaining_s)
+            self._agreement.on_adopted(ours, record)
+            self._agreement.uphold_release(ours, record)
         else:
             self._adopt_binding(record, ours if is_same_client else None, sender, now)
         self._leases.set_version(record.address, record.generation, self._allocator_of(record))
@@ -239,8 +187,8 @@ class RecordMerger(Component):
         if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and same is None:
             self._leases.withdraw_offer(offer)  # the client has accepted the sender's offer
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
-        # The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
-        lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and state is not LEASED
+        self._agreement.on_adopted(lease, record)
+        self._order.learn(lease, record, sender)
         lease.is_pending = False
         if same is None:
             is_dated = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
@@ -256,29 +204,24 @@ class RecordMerger(Component):
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
         # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
-        if self._release_stands(lease, record, now):
-            self._agreement.on_release_missed(lease)
+        if self._release_stands(lease, record, sender, now):
+            self._agreement.uphold_release(lease, record)
             return
-        if self._is_hearsay(lease, record, now):
-            self._agreement.doubt_release(lease, expires_at)
-            return
+        if not was_running:
+            self._agreement.on_client_returned(lease, expires_at, now)
+        has_new_stamp = lease.state is not DECLINED and self._order.learn(lease, record, sender)
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
+            if has_new_stamp:
+                self._publisher.save(lease.address)
             return
-        was_proposed = lease.agreed_by is not None
-        if lease.state is KEPT and not lease.has_agreed and record.remaining_s > ROUNDING_S:
-            # The margin must not become lease time, or replicas would prolong each other's records for ever.
-            until = max(expires_at, lease.expires_at - margin_s(lease))
-            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
-            self._publisher.send(lease.address, now)  # the record may be stale, and a third member know of a release
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
-        if not lease.is_covered(record.remaining_s):
-            if lease.state is LEASED:
-                lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
+        is_covered = lease.is_covered(record.remaining_s)
+        if lease.state is LEASED and not is_covered:
+            lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
+        if has_new_stamp or not is_covered:
             self._publisher.save(lease.address)
-        if was_proposed:
-            self._agreement.cancel(lease, now)
 
     def _slack_s(self, record: AddressRecord) -> int:
         """Return for how long the stored row of a replicated lease may cover renewals without another write.
@@ -287,7 +230,7 @@ class RecordMerger(Component):
         restarts would keep the lease from expiring.
         """
         is_recent = record.granted_ago_ms / 1000 <= MAX_RENEWAL_DELAY_S + ROUNDING_S
-        return self._context.config.renewal_slack_s if is_recent and _expires_by_senders_grant(record) else 0
+        return self._context.config.renewal_slack_s if is_recent and expires_by_senders_grant(record) else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)

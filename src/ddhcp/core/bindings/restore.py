@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...swarm.sync import NO_STAMP
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
 from ..ipv6.binding import read_relay_field
@@ -16,9 +17,11 @@ from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
 from ..state.blocks import BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
+from ..state.ending import stored_ending
 from ..state.failover_times import with_margin_s
 from ..state.lease import FREE_ROW, KEPT, LEASED, SELF, Lease, LeaseState
 from ..state.replica_sets import DOWN, NOBODY
+from .grant_order import GrantOrder
 from .record_publisher import Publisher
 
 _STATES: Final = {state.value: state for state in LeaseState}
@@ -27,8 +30,9 @@ _STATES: Final = {state.value: state for state in LeaseState}
 class Restorer(Component):
     """Restores address blocks and leases from one :class:`~ddhcp.core.events.Start` event."""
 
-    def __init__(self, state: State, own_blocks: OwnBlocks, publisher: Publisher) -> None:
+    def __init__(self, state: State, own_blocks: OwnBlocks, order: GrantOrder, publisher: Publisher) -> None:
         super().__init__(state)
+        self._order = order
         self._own_blocks = own_blocks
         self._publisher = publisher
 
@@ -78,7 +82,10 @@ class Restorer(Component):
             self._own_blocks.resume(claim, now)
         self._leases.restore(index, rows, [self._lease(row, now) for row in rows if row.state != FREE_ROW])
         for row in leased:
-            if row.is_pending:
+            is_stamped_anew = is_shared and row.stamp == NO_STAMP  # the members need the stamp before a release
+            if is_stamped_anew:
+                self._publisher.save(row.address)
+            if row.is_pending or is_stamped_anew:
                 self._publisher.send(row.address, now)
 
     def _lease(self, row: StoredLease, now: float) -> Lease:
@@ -86,7 +93,10 @@ class Restorer(Component):
         lease.describe(row.hostname, b"", row.ipv6, row.fqdn_flags, row.term_s or row.granted_s)
         if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
-        lease.is_pending, lease.has_agreed = row.is_pending, row.has_agreed
+        lease.is_pending, lease.ending = row.is_pending, stored_ending(row.released_at, row.has_agreed, now)
+        lease.stamp, lease.peer_stamps = row.stamp, row.peer_stamps
+        if row.stamp == NO_STAMP:
+            self._order.stamp(lease)
         if lease.state is LEASED:
             lease.expires_at, lease.granted_s = row.latest_end(now), row.granted_s
             # The first grant after a clean stop must wait for a commit, which records that this process has run.
@@ -95,8 +105,6 @@ class Restorer(Component):
             if lease.expires_at <= now:
                 lease.state = KEPT
                 lease.expires_at += with_margin_s(row.granted_s) - row.granted_s
-        elif row.released_at is not None:
-            lease.released_at = lease.doubted_at = min(row.released_at, now)  # the wall clock may have been set
         return lease
 
     def change_identity(self, former: NodeIdentity, now: float, *, is_running: bool) -> None:

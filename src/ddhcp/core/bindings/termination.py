@@ -46,18 +46,21 @@ class Termination(Component):
         declines = self._conflicts.declines_per_client
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
 
-    def release(self, address: Address, now: float, *, is_relayed: bool = False, how: str = "released") -> None:
-        """Release the lease of an address. ``is_relayed``: the RELEASE was delayed, and may predate a renewal."""
+    def release(self, address: Address, now: float, *, is_delayed: bool = False, how: str = "released") -> None:
+        """Release the lease of an address. ``is_delayed``: the RELEASE may predate a renewal."""
         lease = self._leases.at(address)
         if lease is not None and lease.state in HELD:
             self._agreement.suspend(lease, how)
-            is_delayed = is_relayed and bool(self._replica_sets.at(address).peers)
-            self._end_early(lease, now - 2 * TRANSIT_S if is_delayed else now, now)
+            may_be_overtaken = is_delayed and bool(self._replica_sets.at(address).peers)
+            self._agreement.release(lease, now - 2 * TRANSIT_S if may_be_overtaken else now, now)
 
-    def _end_early(self, lease: Lease, released_at: float, now: float) -> None:
-        lease.released_at, lease.doubted_at, lease.agreed_by = released_at, None, None
-        self._agreement.advance(lease, now)
-        if self._leases.binding(lease.address) is not None:
+    def withdraw(self, lease: Lease) -> None:
+        """Stop listing a lease that this node has refused to prolong.
+
+        The address stays the client's: the refusal may be lost, or a partner may have answered the same message.
+        """
+        if lease.state is LEASED:
+            self._agreement.suspend(lease, "released")
             self._publisher.save(lease.address)
 
     # --- address conflicts ------------------------------------------------------------------------
@@ -69,10 +72,10 @@ class Termination(Component):
             return False
         return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
 
-    def decline(self, address: Address, now: float, *, is_relayed: bool = False) -> None:
+    def decline(self, address: Address, now: float, *, is_delayed: bool = False) -> None:
         """Quarantine an offered or leased ``address`` that its client declined.
 
-        Beyond the DECLINE limits it is released instead, and probed before its next offer. ``is_relayed``: as for a
+        Beyond the DECLINE limits it is released instead, and probed before its next offer. ``is_delayed``: as for a
         release.
         """
         lease = self._leases.at(address)
@@ -83,7 +86,7 @@ class Termination(Component):
             self._context.count_for(address, "drop.too-many-declines")
             self._context.log_client(logging.WARNING, "too-many-declines", client)
             self._leases.taint(address)
-            self.release(address, now, is_relayed=is_relayed, how="")
+            self.release(address, now, is_delayed=is_delayed, how="")
             if self._leases.binding(address) is None:
                 self._leases.forget(lease)
             return
@@ -134,9 +137,9 @@ class Termination(Component):
 
     def abandon(self, lease: Lease, now: float) -> None:
         """End a binding whose address a conflict probe found unused."""
-        if lease.released_at is None:
+        if not lease.ending.is_early:
             self._agreement.suspend(lease, "released")
-            self._end_early(lease, now, now)
+            self._agreement.release(lease, now, now)
 
     def require_probes(self, index: BlockIndex) -> None:
         """Have a block's free addresses probed before use, because clients may keep them beyond their leases."""

@@ -91,7 +91,7 @@ class Absences(Component):
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
-        if is_back_from_stop:  # shows the partners that this process has run, even if it sends nothing
+        if is_back_from_stop:  # shows a partner of version 0.5 that this process has run, even if it sends nothing
             self._data_loss.sequence(now)
         # No takeover is quicker. A partner that has handed over waits a lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))

@@ -62,7 +62,6 @@ class Peer:
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
 
     ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
-    ``idle_since``: its handover, unless more than one process can have run since; else infinity.
     ``protected_until``: until then it may have leases although it is down.
     ``known_term_s``: the longest configured lease time when it last replicated, 0 if unknown.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
@@ -112,7 +111,6 @@ class Peer:
     gone_at: float = math.inf
     has_handed_over: bool = False
     is_stopping: bool = False
-    idle_since: float = math.inf
     protected_until: float = -math.inf
     known_term_s: int = 0
     silent_since: float = math.inf

@@ -34,4 +34,4 @@ def check_invariants(components: Components, now: float) -> None:
             is_allocating = components.authority.state(index, now).is_allocating
             require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")
         for lease in leases.in_block(index):
-            require(lease.agreed_by is None or SELF not in lease.agreed_by, "a proposer does not count its own vote")
+            require(not lease.ending.has_vote_of(SELF), "a proposer does not count its own vote")

@@ -185,7 +185,6 @@ class Channels(Component):
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
             return False
         channel.restart(incarnation, now)
-        self._partners.on_restart(channel.peer)
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
@@ -228,7 +227,7 @@ class Channels(Component):
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
-        self._partners.on_sync(peer, message.sequence, is_stopping=message.is_stopping)
+        self._partners.on_sync(peer, is_stopping=message.is_stopping)
         self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):

@@ -119,6 +119,7 @@ class Encoder(Component):
         lease = leases.at(address)
         if lease is not None and lease.state is OFFERED:  # a member that was away needs to know of a release
             lease = leases.last_client(address)
+        record.stamp = 0 if lease is None else lease.stamp
         if lease is None:
             return record
         record.chaddr, record.identity, record.hostname = lease.chaddr, lease.identity, lease.hostname[:_MAX_TEXT]
@@ -129,7 +130,7 @@ class Encoder(Component):
         elif lease.state is DECLINED:
             record.state = wire.RECORD_DECLINED
         record.flags = _flags(lease, to)
-        if lease.has_agreed:
+        if lease.ending.has_agreed:
             replicas = self._replica_sets.at(address)
             if all(peer.address == to or self._partners.cannot_have(peer, lease, replicas) for peer in replicas.peers):
                 record.flags |= wire.IS_UNSHARED
@@ -169,12 +170,13 @@ class Encoder(Component):
 
 
 def _flags(lease: Lease, to: NodeIdentity) -> int:
-    flags = wire.HAS_AGREED if lease.has_agreed else 0
-    if lease.agreed_by is not None and to not in lease.agreed_by:
+    ending = lease.ending
+    flags = wire.HAS_AGREED if ending.has_agreed else 0
+    if ending.is_proposed and not ending.has_vote_of(to):
         flags |= wire.PROPOSES_END
     # Only a proposal ends a running lease, so other records can also tell of a release in doubt.
-    released_at = lease.released_at if flags & wire.PROPOSES_END else lease.last_release()
-    if released_at is not None or lease.state is LeaseState.RELEASED:
+    is_released = ending.is_early if flags & wire.PROPOSES_END else ending.is_released
+    if is_released or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED
     if lease.granted_at > -math.inf:
         flags |= wire.HAS_GRANTED

@@ -9,6 +9,7 @@ from typing import Final
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ..ipv6.binding import NOWHERE, Binding6
 from ..records import StoredLease
+from .ending import NOT_ENDING
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
 MAX_UINT32: Final = 0xFFFFFFFF
@@ -57,15 +58,13 @@ class Lease:
     ``since``: when the binding began, None if unknown.
     ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
-    ``released_at``: grants before this time are void. ``doubted_at``: the same, if a later grant cannot be ruled out;
-        the address then waits for the expiry. Minus infinity if only another member knows when, which is not stored.
-    ``agreed_by``: the members that accepted this node's proposal to end the binding; None without a proposal.
+    ``ending``: whether it was released, and who has agreed to its end.
     """
 
     __slots__ = (
-        "address", "agreed_by", "chaddr", "doubted_at", "expires_at", "fqdn_flags", "granted_at", "granted_s",
-        "has_agreed", "held_until", "hostname", "identity", "ipv6", "is_pending", "moved_at", "place",
-        "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
+        "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
+        "hostname", "identity", "ipv6", "is_pending", "moved_at", "peer_stamps", "place", "relay_info", "renewed_at",
+        "scheduled_at", "since", "stamp", "state", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -81,10 +80,10 @@ class Lease:
         self.ipv6: Binding6 | None = None
         self.fqdn_flags = -1
         self.term_s = 0
-        self.is_pending = self.has_agreed = False
-        self.agreed_by: tuple[NodeIdentity, ...] | None = None
-        self.released_at: float | None = None
-        self.doubted_at: float | None = None
+        self.is_pending = False
+        self.ending = NOT_ENDING
+        self.stamp = 0
+        self.peer_stamps = b""
         self.since: float | None = None
         self.renewed_at = self.granted_at = self.moved_at = -math.inf
         self.place = SELF
@@ -98,10 +97,6 @@ class Lease:
     def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
-
-    def last_release(self) -> float | None:
-        """Return when the client released the lease, even if a later grant cannot be ruled out."""
-        return self.doubted_at if self.released_at is None else self.released_at
 
     def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""
@@ -122,8 +117,9 @@ class Lease:
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
-            self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
-            self.last_release() if self.state is KEPT and self.doubted_at != -math.inf else None, self.ipv6,
+            self.term_s, self.is_pending, self.ending.has_agreed, self.relay_info, self.fqdn_flags,
+            self.ending.released_at if self.state is KEPT and self.ending.is_released_here else None, self.ipv6,
+            self.stamp, self.peer_stamps,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:

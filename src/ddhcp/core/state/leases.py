@@ -15,6 +15,7 @@ from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
+from .ending import NOT_ENDING
 from .expiry_queue import ExpiryQueue
 from .free_addresses import FreeAddresses
 from .lease import (
@@ -361,12 +362,12 @@ class LeaseTable(FreeAddresses):
                 lease.renewed_at = -math.inf
             if not is_taken(lease.state):
                 lease.granted_at, lease.term_s = -math.inf, 0
+                lease.stamp, lease.peer_stamps = 0, b""
             if lease.state is not LEASED:
                 lease.held_until = 0.0  # the stored row covers only renewals of a running lease
             self._count(lease, lease.state, state)
             lease.state, lease.expires_at = state, expires_at
-            lease.agreed_by = lease.released_at = lease.doubted_at = None
-            lease.has_agreed = False
+            lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:
             lease.held_until = 0.0
             lease.hostname = hostname
@@ -457,8 +458,8 @@ class LeaseTable(FreeAddresses):
         """Free an address and remember its client; ``state`` is RELEASED or EXPIRED."""
         require(lease.state in ASSIGNED, "only a client's binding ends")
         self._count(lease, lease.state, state)
-        lease.state, lease.expires_at, lease.agreed_by = state, now, None
-        lease.has_agreed = lease.is_pending = False
+        lease.state, lease.expires_at, lease.ending = state, now, NOT_ENDING
+        lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
         """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
@@ -476,7 +477,7 @@ class LeaseTable(FreeAddresses):
     def close_proposals(self, index: BlockIndex) -> None:
         """Discard the replicas' collected agreements to end bindings in an address block."""
         for lease in self.in_block(index):
-            lease.agreed_by = None
+            lease.ending = lease.ending.withdrawn()
 
     def forget(self, lease: Lease) -> None:
         """Free an address and delete its binding, leaving no record of the client."""
@@ -517,7 +518,7 @@ class LeaseTable(FreeAddresses):
                     require(self.generation(lease.address) > 0, "a binding has a record")
                 if lease.state is OFFERED or lease.state is LEASED:
                     require(0 < lease.scheduled_at <= lease.expires_at, "every offer and lease expires")
-                    require(not lease.has_agreed, "a lease that this node agreed to end does not run here")
+                    require(not lease.ending.has_agreed, "a lease that this node agreed to end does not run here")
         require(self._size == sum(states.values()), "bindings are counted")
         require(self.offered_count == states[OFFERED, True] + states[OFFERED, False], "offers are counted")
         require(self.declined_count == states[DECLINED, True] + states[DECLINED, False], "quarantines are counted")

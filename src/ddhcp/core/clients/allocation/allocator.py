@@ -85,7 +85,7 @@ class Allocator(Component):
         if self._conflicts.is_other_machine(exchange, lease, now):
             self._conflicts.separate(exchange, lease)
             return None
-        if lease.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
+        if lease.ending.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
             return None
         if self._authority.state(self._context.pool.index_of(lease.address), now) is RIVAL_CLAIM:
             return None

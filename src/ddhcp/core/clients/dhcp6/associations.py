@@ -282,7 +282,7 @@ class Associations(Component):
         if self._leases.has_block(self._context.pool.index_of(slot)):
             # Not at the Reply: a partner may answer the same Solicit meanwhile, and each would end the other's lease.
             other = self._leases.other_binding(slot, association.identity)
-            association.former = other.address if other is not None and other.state is LEASED else NO_ADDRESS
+            association.former = other.address if other is not None and other.state in HELD else NO_ADDRESS
         if is_selecting:
             exchange.is_selecting, exchange.requested = True, slot
         else:
@@ -321,7 +321,7 @@ class Associations(Component):
 
     def _on_reply(self, transaction: Transaction, now: float) -> None:
         if transaction.commits:
-            self._release_withdrawn(transaction, now)
+            self._end_replaced(transaction, now)
         elif self._is_retransmitted(transaction):
             self._withdraw_partial_offers(transaction)
 
@@ -340,16 +340,17 @@ class Associations(Component):
             if offer is not None and offer.state is OFFERED and has_hardware(offer, each.chaddr):
                 self._granting.withdraw_offer(offer)
 
-    def _release_withdrawn(self, transaction: Transaction, now: float) -> None:
+    def _end_replaced(self, transaction: Transaction, now: float) -> None:
         for association in transaction.associations:
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
-            if association.is_granted and association.former not in (NO_ADDRESS, association.slot):
+            refused = {slot_of(x.address, x.length): x.valid_s for x in association.withdrawn}
+            if association.is_granted and association.former not in (NO_ADDRESS, association.slot, *refused):
                 self._granting.leave_former(association.former, association.slot, association.identity, now)
-            for each in association.withdrawn:
-                slot = slot_of(each.address, each.length)
-                if not each.valid_s and slot != association.slot and self._holds(association, slot):
-                    self._termination.release(slot, now)
+            for slot, valid_s in refused.items():
+                lease = self._leases.at(slot)
+                if lease is not None and not valid_s and slot != association.slot and self._holds(association, slot):
+                    self._termination.withdraw(lease)
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
 

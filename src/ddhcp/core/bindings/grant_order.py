@@ -1,0 +1,134 @@
+"""Tell whether a member has granted an address again since its client gave it back here (rule 4).
+
+There are two proofs that a member has not. It gives each grant that it stores a new *stamp*, and stores every grant
+but a renewal; so a stamp that was known here at the release is one proof, whatever has happened to the clocks. The
+other is the age of the member's last grant, while neither process has been interrupted. Without a proof, the ages in
+the record still give an estimate. That decides whether the lease is listed, but never frees the address.
+"""
+
+from __future__ import annotations
+
+import enum
+import zlib
+from typing import Final
+
+from ...primitives.identifiers import NodeIdentity
+from ...swarm import sync as wire
+from ...swarm.sync import AddressRecord
+from ..state.blocks import DRIFT, TRANSIT_S
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.lease import MAX_UINT32, SELF, Lease
+
+ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
+PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)
+MAX_STAMPS: Final = 8  # of other members, for each lease; the oldest is forgotten, which loses only a proof
+_TAG_SIZE: Final = 4
+_ENTRY_SIZE: Final = 8  # in ``Lease.peer_stamps``: a checksum of the member's identity, and its stamp
+_DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
+
+
+class Order(enum.Enum):
+    """When the last grant that a record shows took place."""
+
+    BEFORE = "its sender has certainly granted nothing since the release"
+    AFTER = "the client has probably returned"
+    UNKNOWN = "probably before the release"
+
+
+def expires_by_senders_grant(record: AddressRecord) -> bool:
+    """Return whether a record dates its sender's last grant, and nothing has prolonged the lease since."""
+    is_prolonged = record.remaining_s + record.granted_ago_ms / 1000 > record.term_s + ROUNDING_S
+    return bool(record.flags & _DATES_GRANT) and not is_prolonged
+
+
+def was_granted_after_decline(lease: Lease, declined: AddressRecord, now: float) -> bool:
+    """Return whether a lease is later than the sender's grant that its client declined, as beyond a partition."""
+    granted_at = now - declined.granted_ago_ms / 1000 * (1 + DRIFT)
+    return bool(declined.flags & _DATES_GRANT) and lease.renewed_at > granted_at + PAUSE_AFTER_DECLINE_S / 2
+
+
+def _entry(member: NodeIdentity, stamp: int) -> bytes:
+    return (zlib.crc32(member) << 32 | stamp).to_bytes(_ENTRY_SIZE, "big")
+
+
+def _entries(lease: Lease) -> list[bytes]:
+    stamps = lease.peer_stamps
+    return [stamps[at : at + _ENTRY_SIZE] for at in range(0, len(stamps), _ENTRY_SIZE)]
+
+
+class GrantOrder(Component):
+    """Stamps this node's grants, and compares those of the other members with a release."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._stamped = 0
+
+    def stamp(self, lease: Lease) -> None:
+        """Mark a grant that is about to be stored. Each process begins at a random stamp, so no disk can repeat one."""
+        self._stamped += 1
+        lease.stamp = (zlib.crc32(self._context.incarnation) + self._stamped) % MAX_UINT32 + 1
+
+    def learn(self, lease: Lease, record: AddressRecord, sender: NodeIdentity) -> bool:
+        """Note the stamp of a member's last grant. Returns whether it is new. A release covers no later stamp."""
+        if record.stamp <= 0 or lease.ending.is_released_here:
+            return False
+        entry, known = _entry(sender, record.stamp), _entries(lease)
+        if entry in known:
+            return False
+        others = [each for each in known if each[:_TAG_SIZE] != entry[:_TAG_SIZE]]
+        lease.peer_stamps = b"".join([entry, *others[: MAX_STAMPS - 1]])
+        return True
+
+    def of(self, record: AddressRecord, sender: NodeIdentity, lease: Lease, now: float) -> Order:
+        """Compare a member's record of a binding with its release at this node."""
+        is_idle = self._has_not_granted(record, sender, lease, now)
+        if is_idle and self._will_all_tell(sender, lease):
+            return Order.BEFORE
+        if self._looks_later(record, lease, now):
+            return Order.AFTER
+        return Order.BEFORE if is_idle else Order.UNKNOWN
+
+    def is_timed(self, lease: Lease) -> bool:
+        """Return whether this node's clock has run since a release."""
+        released_at = lease.ending.released_at
+        return released_at > self._context.started_at and released_at >= self._context.absence.clock_resumed_at
+
+    def is_renewed_since(self, record: AddressRecord, lease: Lease, now: float) -> bool:
+        """Return whether the sender's clock shows a running grant well after a release, which may be a forged one."""
+        granted_at = now - record.granted_ago_ms / 1000 * (1 + DRIFT)
+        is_dated = bool(record.flags & _DATES_GRANT) and not record.flags & wire.IS_AGE_OF_GRANT
+        return is_dated and lease.ending.released_at + 2 * TRANSIT_S < granted_at and now < granted_at + record.term_s
+
+    def _has_not_granted(self, record: AddressRecord, sender: NodeIdentity, lease: Lease, now: float) -> bool:
+        if self.is_timed(lease):
+            if record.granted_ago_ms / 1000 >= (now - lease.ending.released_at) * (1 + DRIFT):
+                return True
+            if self.is_renewed_since(record, lease, now):
+                return False
+        if record.stamp == wire.NO_STAMP:
+            return False
+        return not record.stamp or _entry(sender, record.stamp) in _entries(lease)
+
+    def _will_all_tell(self, sender: NodeIdentity, lease: Lease) -> bool:
+        """Return whether each third member can show its own grants, so that the sender's copy does not count."""
+        replicas, released_at = self._replica_sets.at(lease.address), lease.ending.released_at
+        for member in replicas.members.values():
+            is_lost = member.lost_at is not None and member.lost_at >= released_at and not member.is_cleared
+            if is_lost and member.node not in (SELF, sender):
+                return False
+        return not any(peer.is_unreachable and peer.address != sender for peer in replicas.peers)
+
+    def _looks_later(self, record: AddressRecord, lease: Lease, now: float) -> bool:
+        """Return whether the earliest time that a record allows for its last grant is after a release."""
+        released_at = lease.ending.released_at
+        if record.flags & wire.IS_AGE_OF_GRANT:
+            return now - record.age_s > released_at
+        # A sender that only stores the lease cannot date the grant. The expiry bounds it.
+        granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
+        if record.flags & _DATES_GRANT:
+            granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
+        # A step of the wall clock looks like a suspension. Only a dated grant that is news gains from that doubt.
+        if expires_by_senders_grant(record) and abs(granted_at - lease.renewed_at) > ROUNDING_S:
+            released_at -= self._context.absence.missed_since(released_at)
+        return granted_at > released_at
