@@ -12,6 +12,9 @@
 #ifndef RESERVES
 #define RESERVES 0 /* the operator's edit: 1 reserves the address, 0 raises the lease time */
 #endif
+#ifndef FAULT
+#define FAULT 0 /* in place of an edit: 1 frames to server 0 are lost for a time, 2 a stopped server loses its disk */
+#endif
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define OLD_LEASES_WAIT 1       /* beside a stopped partner, a lease from before the stop ends only by agreement */
@@ -27,6 +30,10 @@
 #define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
 #define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
 #define RESERVED_NEEDS_PARTNER 13 /* any server binds a reserved address, once its partner knows that or has stopped */
+#define UNHEARD_YIELDS 14       /* a server grants nothing while a partner that does not hear it has declared it down */
+#define UNHEARD_HAS_NO_PRIVACY 15 /* such a partner may believe any client */
+#define BEACON_ENDS_HANDOVER 16 /* a disk is lost without harm only if its server was not heard since its handover */
+#define FORGETFUL_YIELDS 17     /* a server that has lost its disk allocates nothing while it sees its partner serve */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -38,10 +45,15 @@
 
 #define LEAD 1 /* ticks */
 #define LEASE 2
+#if FAULT
+#define FIRST_TIME LEASE
+#else
+#define FIRST_TIME LEAD
+#endif
 
 typedef Server {
     bit runs;
-    byte lease_time = LEAD; /* until the operator raises it to LEASE */
+    byte lease_time = FIRST_TIME; /* until the operator raises it to LEASE */
     byte generation;
     bit allocator;
     byte client; /* 0 while the address is free */
@@ -55,21 +67,23 @@ typedef Server {
     bit is_reserved; /* for client 2 */
     bit partner_stopped;
     bit partner_down;
+    bit missed_partner; /* its stopped partner has run while this server was off, or has been heard */
     byte takeover_in; /* ticks until a partner that is down can have no unknown lease */
     byte ending_in; /* ticks until its renewals are over */
 }
 
 Server server[2];
-byte known_lease_time = LEAD; /* at the last synchronisation; every server waits at least this long */
+byte known_lease_time = FIRST_TIME; /* at the last synchronisation; every server waits at least this long */
 bit is_reservation_known; /* at the last synchronisation */
 bit is_linked = 1; /* the client link carries beacons */
+bit is_one_way; /* but none to server 0 */
 
 /* The ground truth, since the last synchronisation. A run is excused once a server has been down for longer than
  * its partner's wait, and has run unheard. So is a run in which a client changed sides in a partition, if a server
  * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts.
  * The last excuse: a free address that a stopped server has kept is leased under a reservation which it has missed. */
 byte holder, holder_remaining;
-bit granter, was_wrong[2], is_overdue[2], changed_sides, is_excused;
+bit granter, was_wrong[2], is_overdue[2], changed_sides, ran_unheard[2], is_excused;
 
 byte k, top;
 #define STEP d_step { !is_excused &&
@@ -81,7 +95,10 @@ byte k, top;
 #define other server[1 - i]
 #define both_run (server[0].runs && server[1].runs)
 #define both_allocate (server[0].allocator == 0 && server[1].allocator == 1)
-#define hears (both_run && is_linked)
+#define can_hear(n) (both_run && is_linked && !(is_one_way && n == 0))
+#define hears can_hear(i)
+#define can_synchronise (both_run && !is_one_way)
+#define serves (own.runs && NEEDS(UNHEARD_YIELDS, !(hears && is_one_way && other.partner_down)))
 #define rank(n) (server[n].partner_down -> 2 + server[n].has_bound : server[n].partner_stopped)
 #define is_outranked(n) (rank(1 - n) > rank(n) || rank(1 - n) == rank(n) && (rank(n) == 3 || rank(n) == 2 && n == 0))
 #define is_demoted (RULE(BEACON_DEMOTES) && hears && is_outranked(i))
@@ -95,12 +112,20 @@ byte k, top;
 
 inline exchange_beacons() {
     for (k : 0 .. 1) {
-        was_wrong[k] = was_wrong[k] || server[k].partner_down && server[1 - k].runs && !hears;
+        was_wrong[k] = was_wrong[k] || server[k].partner_down && server[1 - k].runs &&
+            (!can_hear(1 - k) || is_one_way && server[1 - k].partner_down);
+        server[k].missed_partner = server[k].missed_partner ||
+            FAULT == 2 && server[k].partner_stopped && server[1 - k].runs && (!server[k].runs || is_linked);
+        ran_unheard[k] = ran_unheard[k] || FAULT == 2 && server[k].has_handed_over && both_run && !is_linked;
+        if
+        :: can_hear(k) && is_one_way && RULE(UNHEARD_HAS_NO_PRIVACY) -> server[k].is_private = 0; server[k].is_late = 0
+        :: else
+        fi;
         is_overdue[k] = is_overdue[k] ||
             server[k].runs && server[k].partner_down && (!server[k].takeover_in || both_allocate);
         is_excused = is_excused || was_wrong[k] && is_overdue[k];
         if
-        :: hears && server[k].partner_down && RULE(BEACON_PROTECTS) ->
+        :: can_hear(k) && server[k].partner_down && RULE(BEACON_PROTECTS) ->
             server[k].takeover_in = known_lease_time;
             server[k].ending_in = known_lease_time
         :: else
@@ -109,10 +134,9 @@ inline exchange_beacons() {
 }
 
 inline first_beacons() {
-    if
-    :: hears && RULE(HEARING_ENDS_PRIVACY) -> server[0].is_private = 0; server[1].is_private = 0
-    :: else
-    fi
+    for (k : 0 .. 1) {
+        server[k].is_private = server[k].is_private && NEEDS(HEARING_ENDS_PRIVACY, !can_hear(k))
+    }
 }
 
 inline grant() {
@@ -154,6 +178,7 @@ inline synchronise() {
         server[k].is_unconfirmed = 0; server[k].has_handed_over = 0;
         server[k].partner_stopped = 0; server[k].partner_down = 0;
         server[k].takeover_in = 0; server[k].ending_in = 0;
+        server[k].missed_partner = 0; ran_unheard[k] = 0;
         was_wrong[k] = 0; is_overdue[k] = 0
     }
     changed_sides = 0
@@ -162,15 +187,15 @@ inline synchronise() {
 proctype steps(bit i) {
 end:
     do
-    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted && !own.is_reserved ->
+    :: STEP serves && !own.client && own.allocator == i && !is_demoted && !own.is_reserved ->
         set_record(1); grant() END
-    :: STEP own.runs && !own.client && own.allocator == i && !is_demoted ->
+    :: STEP serves && !own.client && own.allocator == i && !is_demoted ->
         set_record(2); grant() END
     :: STEP own.runs && !own.client && own.is_reserved && own.allocator != i &&
             NEEDS(RESERVED_NEEDS_PARTNER, is_reservation_known || own.partner_stopped) ->
         is_excused = own.partner_stopped && !is_reservation_known;
         if :: !is_excused -> set_record(2); grant() :: else fi END
-    :: STEP own.runs && own.client && !(own.is_reserved && own.client == 1) && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
+    :: STEP serves && own.client && !(own.is_reserved && own.client == 1) && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
         grant() END
     :: STEP own.runs && !own.client && own.allocator != i && !own.is_reserved && holder && believes ->
         printf("%d believes a rebinding client\n", i);
@@ -185,7 +210,7 @@ end:
         printf("%d takes over\n", i);
         own.allocator = i;
         own.generation = 4 END
-    :: STEP own.runs && !own.partner_down && !hears ->
+    :: STEP FAULT != 2 && own.runs && !own.partner_down && !hears ->
         printf("%d declares its partner down\n", i);
         own.partner_down = 1;
         own.partner_stopped = 0;
@@ -197,15 +222,26 @@ end:
     :: STEP RESERVES && own.runs && !own.is_reserved ->
         printf("%d reserves the address\n", i);
         own.is_reserved = 1 END
-    :: STEP both_run ->
+    :: STEP can_synchronise ->
         printf("%d stops cleanly\n", i);
         synchronise();
         own.runs = 0; own.has_handed_over = 1; own.is_unconfirmed = 1;
         other.partner_stopped = 1 END
-    :: STEP both_run ->
+    :: STEP can_synchronise ->
         printf("%d passes the address on, if it is free\n", i);
         synchronise();
         if :: !own.client -> own.allocator = 1 - i; other.allocator = 1 - i :: else fi END
+    :: STEP FAULT == 2 && !own.runs && other.runs && other.partner_stopped &&
+            NEEDS(BEACON_ENDS_HANDOVER, !other.missed_partner) ->
+        printf("%d returns with an empty disk, and waits for nothing\n", i);
+        is_excused = ran_unheard[i];
+        own.runs = 1; own.client = other.client; own.remaining = other.remaining;
+        own.allocator = other.allocator; own.generation = other.generation;
+        synchronise() END
+    :: STEP FAULT == 2 && !own.runs && NEEDS(FORGETFUL_YIELDS, !(other.runs && is_linked)) ->
+        printf("%d returns with an empty disk, and allocates after its wait\n", i);
+        if :: other.runs && is_linked -> set_record(2); grant() :: else fi;
+        is_excused = 1 END
     :: STEP own.runs ->
         printf("%d crashes\n", i);
         own.runs = 0 END
@@ -229,7 +265,7 @@ init {
     }
 end:
     do
-    :: STEP both_run ->
+    :: STEP can_synchronise ->
         printf("both synchronise, and end a binding that is over\n");
         synchronise();
         if :: !server[0].remaining -> server[0].client = 0; server[1].client = 0 :: else fi END
@@ -237,6 +273,10 @@ end:
         printf("the client link fails or returns\n");
         is_linked = !is_linked;
         first_beacons() END
+    :: STEP FAULT == 1 ->
+        printf("the loss of frames to server 0 begins or ends\n");
+        is_one_way = !is_one_way;
+        if :: !is_one_way -> first_beacons() :: else fi END
     :: STEP true ->
         printf("tick\n");
         for (k : 0 .. 1) {

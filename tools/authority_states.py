@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from ddhcp.core.authority import partners, standing, states
+from ddhcp.core.authority import partners, standing, states, waits
+from ddhcp.daemon.api.waits import SUBJECTS
 
 _NEW_CLIENTS = {
     partners.TOGETHER: "this server's free addresses",
@@ -21,6 +22,16 @@ def standing_table() -> str:
     """Return the standings of a node."""
     rows = [f"| `{x.name}` | {x.meaning} | {'yes' if x.allocates else 'no'} | {x.ends} |" for x in standing.STANDINGS]
     return "\n".join(["| standing | when | allocates | ended by |", "| --- | --- | --- | --- |", *rows]) + "\n"
+
+
+def wait_table() -> str:
+    """Return the waits."""
+    head = "| wait | withholds | because | for | `end-wait` is safe if |"
+    rows = [
+        f"| `{x.name}` | {SUBJECTS[x.addresses].lower()} | {x.because} | {x.lasts} | {x.needless_if} |"
+        for x in waits.REASONS.values()
+    ]
+    return "\n".join([head, "| --- | --- | --- | --- | --- |", *rows]) + "\n"
 
 
 def peer_table() -> str:

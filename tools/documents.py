@@ -110,7 +110,7 @@ def documents() -> dict[Path, str]:
         protocol: replace_generated(
             protocol, authority_states.standing_table(), authority_states.block_table(), block_states.table()
         ),
-        two_servers: replace_generated(two_servers, authority_states.peer_table()),
+        two_servers: replace_generated(two_servers, authority_states.peer_table(), authority_states.wait_table()),
         ROOT / "docs" / "block-states.svg": block_states.drawing(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs" / "events.md": events(),

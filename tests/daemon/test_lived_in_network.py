@@ -6,7 +6,8 @@ from itertools import count, takewhile
 
 import pytest
 
-from support.lived_in.network import ANNEX, DEVICES, FREE_AT_HOME, HOME, PREFIX, newcomer
+from ddhcp.dhcp6.constants import SOLICIT
+from support.lived_in.network import ANNEX, DEVICES, FREE_AT_HOME, GUESTS, HOME, PREFIX, newcomer
 from support.lived_in.virtual import LivedInLan, lived_in
 
 __all__ = ["lived_in"]
@@ -43,3 +44,35 @@ def test_either_server_alone_keeps_all_devices(lived_in: LivedInLan, dead: int) 
     lived_in.start(dead)
     assert fill(lived_in, served) == FREE_AT_HOME - served
     residents.renew(DEVICES)
+
+
+def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_agree(lived_in: LivedInLan) -> None:
+    lived_in.stopped.update((0, 1))
+    lived_in.pass_time(700)
+    lived_in.start(0)
+    survivor = lived_in.servers[0]
+    declared = survivor.json("peer-down", "cellar")
+    waits = survivor.json("status")["redundancy"]["waits"]
+    assert declared["waits"] == waits
+    ends_s = {subnet: x["ends_s"] for x in waits if x["reason"] == "served-alone" for subnet in x["subnets"]}
+    assert ends_s[f"{GUESTS}0/24"] < 700 < 7 * 86400 < ends_s[f"{HOME}0/24"] == max(ends_s.values()) < 8 * 86400
+    assert "`ddhcpctl end-wait`" in declared["takeover"]
+    explained = [survivor.json("explain", f"{HOME}{n}")["because"] for n in range(100, 140)]
+    withheld = sum("end-wait" in " ".join(because) for because in explained)
+
+    lived_in.pass_time(700)
+    guests = [newcomer(n, GUESTS) for n in range(100, 130)]
+    assert all(map(lived_in.residents.boot, guests))
+    assert fill(lived_in) == FREE_AT_HOME - withheld < FREE_AT_HOME
+    survivor.json("end-wait")
+    assert fill(lived_in, FREE_AT_HOME - withheld) == withheld
+
+
+@pytest.mark.parametrize("off_s", [10, 700], ids=["synchronising", "waiting"])
+def test_a_new_ipv6_client_is_not_turned_away_during_a_short_wait(lived_in: LivedInLan, off_s: int) -> None:
+    lived_in.stopped.update((0, 1))
+    lived_in.pass_time(off_s)
+    lived_in.restart(0)
+    client = lived_in.client()
+    advertised = next(filter(None, (client.send(SOLICIT) for _ in range(100))))
+    assert [len(ia.leases) for ia in advertised.ias] == [1, 1]

@@ -174,7 +174,9 @@ def test_invalid_rows_are_skipped_and_counted(path: Path) -> None:
         (22, *good[1:6], 300, 1e30),
     ]
     with sqlite3.connect(path) as db:
-        db.executemany("insert into lease values (?, ?, ?, ?, ?, ?, ?, ?, 0, x'', 0, 0, 0, x'', -1)", [good, *bad])
+        db.executemany(
+            "insert into lease values (?, ?, ?, ?, ?, ?, ?, ?, 0, x'', 0, 0, 0, x'', -1, 0, x'')", [good, *bad]
+        )
         db.executemany("insert into block values (?, ?)", [(-5, WALL), (6, "soon")])
     db.close()
     store = SqliteStore(path)

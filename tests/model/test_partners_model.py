@@ -11,6 +11,7 @@ pytestmark = pytest.mark.slow
 
 _DEFINITIONS = (MODEL / "partners.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
 RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+FAULTS = {"UNHEARD_YIELDS": 1, "UNHEARD_HAS_NO_PRIVACY": 1, "BEACON_ENDS_HANDOVER": 2, "FORGETFUL_YIELDS": 2}
 
 
 @pytest.mark.parametrize("reserves", [0, 1], ids=["lease time", "reservation"])
@@ -20,10 +21,16 @@ def test_partners_keep_their_promise_about_duplicates(timer: int, reserves: int)
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.parametrize("fault", [1, 2], ids=["one-way loss", "lost disk"])
+def test_partners_keep_their_promise_after_a_further_fault(fault: int) -> None:
+    result = check(f"partners FAULT={fault}", "-O1")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
 @pytest.mark.parametrize("rule", RULES)
 def test_omitting_a_rule_for_partners_gives_a_duplicate(rule: str) -> None:
     timer, reserves = int(rule != "REUSE_NEEDS_TIMER"), int(rule == "RESERVED_NEEDS_PARTNER")
-    result = check(f"partners TIMER={timer} RESERVES={reserves} WITHOUT={rule}", "-O0")
+    result = check(f"partners TIMER={timer} RESERVES={reserves} FAULT={FAULTS.get(rule, 0)} WITHOUT={rule}", "-O0")
     assert result.returncode == 1, result.stdout + result.stderr
     assert "to client 1" in result.stdout
     assert "to client 2" in result.stdout

@@ -126,6 +126,15 @@ class ReplicaPeer(NamedNode):
     command: Annotated[str | None, "The command that helps if the peer is off"]
 
 
+class RunningWait(TypedDict):
+    reason: Annotated[str, "Stable identifier"]
+    addresses: Annotated[str, "Which addresses are withheld: free, partners-free, own-free or ended"]
+    subnets: Annotated[list[str], "Where; empty for all subnets"]
+    ends_s: Count
+    command: Annotated[str | None, "What ends the wait, if the condition in the text is true"]
+    text: str
+
+
 class Redundancy(TypedDict):
     leases: Annotated[Count, "Active leases stored on this node, replicas included"]
     unreplicated: Annotated[Count, "Leases stored on fewer reachable nodes than intended"]
@@ -134,6 +143,7 @@ class Redundancy(TypedDict):
     peers: Annotated[list[ReplicaPeer], "Peers that share leases with this node"]
     recovering_s: Annotated[Count, "Time until this node allocates again after losing data"]
     wait_s: Wait
+    waits: NotRequired[list[RunningWait]]
     lease_cap_s: Annotated[Count | None, "Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes"]
 
 
@@ -480,6 +490,8 @@ class PeerDown(NamedNode):
     already_down: bool
     lead_time_s: Annotated[Count, "Configured lead time"]
     wait_s: Wait
+    waits: NotRequired[list[RunningWait]]
+    takeover: NotRequired[Annotated[str | None, "The wait for the addresses of this peer, in words"]]
     needs: list[Annotated[str, "A missing partner that must be back or declared down before the takeover"]]
 
 

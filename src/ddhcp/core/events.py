@@ -19,7 +19,10 @@ STALE_AFTER_S: Final = 2.0
 
 @dataclass(slots=True, frozen=True)
 class Start:
-    """Start the node with the contents of its lease store, with times converted to the monotonic clock."""
+    """Start the node with the contents of its lease store, with times converted to the monotonic clock.
+
+    ``is_damaged``: the store is empty because its contents were destroyed.
+    """
 
     blocks: tuple[StoredBlock, ...] = ()
     leases: tuple[StoredLease, ...] = ()
@@ -27,6 +30,7 @@ class Start:
     peers: tuple[StoredPeer, ...] = ()
     replica_sets: tuple[StoredReplicaSet, ...] = ()
     node: StoredNode | None = None
+    is_damaged: bool = False
 
 
 @dataclass(slots=True, frozen=True)

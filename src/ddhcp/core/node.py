@@ -14,6 +14,7 @@ from ..dhcp import keys
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import Memo
+from ..swarm.notice import NOTICE
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
 from .compat.capabilities import reads_memos
@@ -128,6 +129,8 @@ class Node:
             if isinstance(event, e.DhcpReceived):
                 components.detector.answer_retired(event.data, Address(event.source))
                 components.strangers.on_beacon(event, now)
+                if not event.data.startswith(NOTICE):
+                    components.absences.on_sign_of_partner(now)
             components.absences.review(now)
         elif components.first_contact.admits_client(now):
             self._on_client_message(event, now)
@@ -177,6 +180,7 @@ class Node:
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         self._ownership.exclude_unusable_blocks()
+        components.times.follow_configuration()
         # Also with an empty store, which may have been lost.
         context.previous_claims_until = now + self._ownership.longest_claim_s
         if event.node is not None:
@@ -198,7 +202,7 @@ class Node:
             components.partners.restore_known_terms(event.leases)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
-        components.absences.on_absence(Cause.START, now, components.standing.absent_s(now))
+        components.absences.on_start(event, now)
         if context.has_partner and not context.link_up:
             components.join_swarm(now)
 
@@ -239,6 +243,8 @@ class Node:
 
     def _on_peers_named(self, event: e.PeersNamed, now: float) -> None:
         self._components.roster.set_named(event.addresses, now)
+        if event.addresses:
+            self._components.absences.on_peers_named(now)
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
         self._components.identity.on_link_down()
@@ -272,7 +278,7 @@ class Node:
 
     def _on_end_waits(self, event: e.EndWaits, now: float) -> None:
         self._context.log(logging.WARNING, "waits-ended")
-        self._components.absences.end_wait(now)
+        self._components.absences.overrule(now)
         self._components.partners.end_waits(now)
         self._components.supervisor.end_waits(now)
 

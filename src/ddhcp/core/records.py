@@ -42,6 +42,7 @@ class StoredPeer:
     ``locator``: where it is reached, b"" if at ``address``. ``capabilities``: from its HELLO, 0 if unknown.
     ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
     ``protected_until``: until then it may have leases although it is down. ``retired_at``: when it was retired.
+    ``served_until``: when it can last have granted a lease that is unknown here; None if that is unknown.
     """
 
     address: NodeIdentity
@@ -57,6 +58,7 @@ class StoredPeer:
     has_resigned: bool = False
     protected_until: float | None = None
     retired_at: float | None = None
+    served_until: float | None = None
 
 
 @dataclass(slots=True, frozen=True)
@@ -67,6 +69,7 @@ class StoredNode:
     ``has_partner``: the node has had a failover partner. ``link_address``: its latest address on the server link, b""
     if that is ``address``. ``alive_at``: when it last ran in step with its partners, None if that is unknown.
     ``has_resigned``: it handed over at a clean stop, and has not synchronised since.
+    ``forgotten_until``: until then a partner that it does not know may have leases; None without a sign of that.
     """
 
     address: NodeIdentity
@@ -76,6 +79,7 @@ class StoredNode:
     link_address: bytes = b""
     alive_at: float | None = None
     has_resigned: bool = False
+    forgotten_until: float | None = None
 
 
 @dataclass(slots=True, frozen=True)

@@ -126,6 +126,18 @@ class ReplicaPeerView:
 
 
 @dataclass(frozen=True, slots=True)
+class WaitView:
+    """Addresses that this node withholds for ``ends_s`` more seconds, by the name of the ``reason``.
+
+    ``subnets``: where, in CIDR notation; empty for everywhere.
+    """
+
+    reason: str
+    subnets: tuple[str, ...]
+    ends_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class RedundancyView:
     """How well the leases that this node stores are replicated.
 
@@ -136,6 +148,7 @@ class RedundancyView:
     not synchronised since it handed over. ``unconfirmed_s``: for how much longer it waits for them before it
     allocates. ``unreached``: the addresses of the named peers, if none has ever answered. ``leases6``,
     ``unreplicated6``: the part of those two counts that is of IPv6. ``standing``: this node's, by name.
+    ``waits``: all that are running, the longest first.
     """
 
     leases: int
@@ -151,6 +164,7 @@ class RedundancyView:
     leases6: int = 0
     unreplicated6: int = 0
     standing: str = "current"
+    waits: tuple[WaitView, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ from ..primitives.identifiers import Address, BlockIndex
 from .authority.authority import Authority
 from .authority.partners import Partners
 from .authority.standing import CURRENT, Standing
+from .authority.waits import Waits
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
 from .bindings.ended_reservations import EndedReservations
@@ -107,6 +108,8 @@ from .state.internal_events import (
     RecordsStored,
     ScopesRenumbered,
     UnknownLeasesExpired,
+    UnknownPartnerServes,
+    WaitEnded,
 )
 from .state.timers import Schedule, Step
 
@@ -123,7 +126,8 @@ class Components(State):
         # authority: this node's standing, its partners' states, and what it may do in each block
         standing = self.standing = Standing(self)
         partners = self.partners = Partners(self, standing)
-        authority = self.authority = Authority(self, standing, partners)
+        waits = self.waits = Waits(self, standing, partners)
+        authority = self.authority = Authority(self, standing, partners, waits)
 
         # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
@@ -141,12 +145,12 @@ class Components(State):
 
         # ownership: block claims
         arbitration = self.arbitration = ClaimArbitration(
-            self, standing, partners, discovery, placement, persisted_claims
+            self, standing, partners, waits, discovery, placement, persisted_claims
         )
         claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
         self.claims = claims
         announcer = self.announcer = Announcer(self, discovery, claims)
-        claimer = self.claimer = BlockClaimer(self, standing, learning, placement, arbitration, claims)
+        claimer = self.claimer = BlockClaimer(self, standing, waits, learning, placement, arbitration, claims)
         orphans = self.orphans = Orphans(self, placement, claimer)
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
         own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
@@ -167,7 +171,7 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        agreement = ExpiryAgreement(self, partners, order, publisher)
+        agreement = ExpiryAgreement(self, partners, waits, order, publisher)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
@@ -183,7 +187,7 @@ class Components(State):
 
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
-        takeover = AddressTakeover(self, standing, partners, publisher)
+        takeover = AddressTakeover(self, partners, waits, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
         self.supervisor = Supervisor(
             self, own_blocks, channels, data_loss, authority, agreement, selector, claim_takeover, takeover, balancer
@@ -191,10 +195,9 @@ class Components(State):
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
-        self.first_contact = FirstContact(self, discovery, detector, ownership)
-        self.takeover = takeover
+        self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, partners, channels, publisher, balancer)
-        roster = self.roster = RosterExchange(self, discovery, detector, self.persisted_peers, channels)
+        roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)
         self.identity = OwnIdentity(
             self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster
         )
@@ -223,7 +226,7 @@ class Components(State):
         # clients: admission
         rate_limits = RateLimits(self)
         self.relays = RelayFilter(self, policies)
-        self.load_balancer = LoadBalancer(self, self.address_space, policies)
+        self.load_balancer = LoadBalancer(self, standing, self.address_space, policies)
         admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies4)
 
         # clients: conflict detection
@@ -298,7 +301,7 @@ class Components(State):
 
             self.dhcp6 = make_server(
                 self, self.subnet_exchange, self.authority, self.address_space, self.load_balancer, self.admission,
-                self._discovers, self.requests, self._release_decline, self._granting, self.termination,
+                self._discovers, self.requests, self._release_decline, self._granting, self.termination, self.waits,
             )  # fmt: skip
             self._while_running.add(self.dhcp6)
         return self.dhcp6
@@ -312,6 +315,7 @@ class Components(State):
             self.dhcp6.refresh()
             self.policies.stand_ins = self.dhcp6.links.stand_ins()
             self.load_balancer.own_slots = self.dhcp6.links.own_slots
+        self.times.follow_configuration()
         self.channels.confirm_lease_time(now)
         self._advertise_links(now, only)
 
@@ -347,8 +351,9 @@ class Components(State):
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
         self._dispatch(now)
-        if self.standing.state is not CURRENT or not self.context.can_commit:
+        if self.standing.state is not CURRENT or not self.context.can_commit or self.standing.has_forgotten(now):
             self.absences.review(now)
+            self._dispatch(now)
         if sets.to_review or self.table.changed:
             self.supervisor.review_queued(now)
             self._dispatch(now)
@@ -376,6 +381,11 @@ class Components(State):
                     self.server.client_located(event, now)
                 elif isinstance(event, OtherServerChosen):
                     self.strangers.on_selection(event, now)
+                elif isinstance(event, UnknownPartnerServes):
+                    self.absences.on_unknown_partner(now)
+                elif isinstance(event, WaitEnded):
+                    self.supervisor.review_queued(now)
+                    self.ensure_supply(now)
                 elif isinstance(event, BlockSettled):
                     settled.append(event.index)
                 elif isinstance(event, UnknownLeasesExpired):

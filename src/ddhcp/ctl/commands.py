@@ -316,7 +316,9 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Declare a peer down, so that its free addresses can be taken over."""
     done = "Peer {peer} is declared down."
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
-    if not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
+    if not options.json and (takeover := found.get("takeover")):
+        print(takeover)
+    elif not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
         print(f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times.")
     if not options.json and (needed := found.get("needs")):
         from .formatting import safe

@@ -67,6 +67,7 @@ class Disk:
             tuple(peer for _, peer in sorted(self.peers.items())),
             tuple(replica_set for _, replica_set in sorted(self.replica_sets.items())),
             self.node,
+            self.is_damaged,
         )
 
     def copy(self) -> Disk:

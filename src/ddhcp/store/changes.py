@@ -198,6 +198,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
             db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down, peer.locator,
             peer.capabilities, peer.silent_s, peer.sequence, peer.has_resigned,
             shifted(peer.protected_until, to_wall), shifted(peer.retired_at, to_wall),
+            shifted(peer.served_until, to_wall),
         )  # fmt: skip
     elif isinstance(effect, SaveHost):
         host = effect.host
@@ -206,7 +207,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         node = effect.node
         _insert(
             db, "node", 1, node.address, node.node_id, node.sequence, node.has_partner, node.link_address,
-            shifted(node.alive_at, to_wall), node.has_resigned,
+            shifted(node.alive_at, to_wall), node.has_resigned, shifted(node.forgotten_until, to_wall),
         )  # fmt: skip
     elif isinstance(effect, SaveReplicaSet):
         _write_replica_set(db, keys.key(effect.replica_set.index), effect.replica_set, to_wall)

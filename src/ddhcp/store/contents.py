@@ -42,7 +42,7 @@ where first_address between 0 and {MAX_SLOT}
 """
 _VALID_PEERS = """
 select address, node_id, known_until, name, partner_address, is_down, locator, capabilities, silent_s, sequence,
-    has_resigned, protected_until, retired_at
+    has_resigned, protected_until, retired_at, served_until
 from peer
 where typeof(address) = 'blob' and length(address) = 16
     and typeof(node_id) = 'blob' and length(node_id) = 8
@@ -54,6 +54,7 @@ where typeof(address) = 'blob' and length(address) = 16
     and typeof(sequence) = 'integer' and sequence between 0 and 4294967295 and has_resigned in (0, 1)
     and (protected_until is null or typeof(protected_until) = 'real' and abs(protected_until) < 1e11)
     and (retired_at is null or typeof(retired_at) = 'real' and abs(retired_at) < 1e11)
+    and (served_until is null or typeof(served_until) = 'real' and abs(served_until) < 1e11)
 """
 _VALID_HOSTS = """
 select mac, address, name, version, author, is_removed from host
@@ -62,11 +63,12 @@ where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address b
     and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
 """
 _VALID_NODE = """
-select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned from node
+select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, forgotten_until from node
 where typeof(address) = 'blob' and length(address) = 16 and typeof(node_id) = 'blob' and length(node_id) = 8
     and typeof(sequence) = 'integer' and sequence >= 0 and has_partner in (0, 1)
     and typeof(link_address) = 'blob' and length(link_address) in (0, 16) and has_resigned in (0, 1)
     and (alive_at is null or typeof(alive_at) = 'real' and abs(alive_at) < 1e11)
+    and (forgotten_until is null or typeof(forgotten_until) = 'real' and abs(forgotten_until) < 1e11)
 """
 _IS_VALID_MEMBER = """
 typeof(node) = 'blob' and length(node) in (0, 16) and typeof(rank) = 'integer' and rank between 0 and 4294967295
@@ -91,7 +93,7 @@ class StoreContents:
     """The leases, address blocks and peers that were read from the lease database at startup.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
-    ``has_history``: the lease history is not empty.
+    ``has_history``: the lease history is not empty. ``was_deleted``: only the shared configuration was left.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)
@@ -104,6 +106,7 @@ class StoreContents:
     has_history: bool = False
     skipped: int = 0
     set_aside: Path | None = None
+    was_deleted: bool = False
 
     def start_event(self) -> Start:
         """Return the event that restores a node from these lease store contents."""
@@ -114,6 +117,7 @@ class StoreContents:
             tuple(self.peers),
             tuple(self.replica_sets),
             self.node,
+            self.set_aside is not None or self.was_deleted,
         )
 
 
@@ -138,10 +142,17 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
         for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
     ]
     found.replica_sets = _read_replica_sets(db, keys, to_boot)
-    for address, node_id, sequence, has_partner, link_address, alive_at, has_resigned in db.execute(_VALID_NODE):
+    for address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, until in db.execute(_VALID_NODE):
         alive_at = shifted(alive_at, to_boot)
         found.node = StoredNode(
-            address, node_id, sequence, bool(has_partner), link_address, alive_at, bool(has_resigned)
+            address,
+            node_id,
+            sequence,
+            bool(has_partner),
+            link_address,
+            alive_at,
+            bool(has_resigned),
+            shifted(until, to_boot),
         )
     found.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
@@ -157,11 +168,11 @@ def shifted(at: float | None, offset: float) -> float | None:
 
 def _read_peer(row: tuple[Any, ...], to_boot: float) -> StoredPeer:
     address, node_id, until, name, partner_address, is_down, locator, capabilities, silent_s, sequence = row[:10]
-    has_resigned, protected_until, retired_at = row[10:]
+    has_resigned, protected_until, retired_at, served_until = row[10:]
     return StoredPeer(
         address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down), locator,
         capabilities, silent_s, sequence, bool(has_resigned), shifted(protected_until, to_boot),
-        shifted(retired_at, to_boot),
+        shifted(retired_at, to_boot), shifted(served_until, to_boot),
     )  # fmt: skip
 
 

@@ -93,6 +93,11 @@ class MemoryStore:
         """Do nothing: an in-memory lease store has no file to close."""
 
 
+def config_path(store: Path) -> Path:
+    """Return the file of the shared configuration that belongs to a lease store."""
+    return store.with_name(f"{store.name}.config")
+
+
 class _CorruptError(Exception):
     """The file is not a valid database."""
 
@@ -111,8 +116,10 @@ class SqliteStore:
         self._set_up(path, row_of(pool) if pool is not None else None, wall_minus_boot(), is_clock_saved=False)
         self._lock, is_known = self._take_lock()
         try:
+            was_deleted = not (path.exists() and path.stat().st_size) and config_path(path).exists()
             try:
                 self._open(pool)
+                self._contents.was_deleted = was_deleted
             except _CorruptError as error:
                 if not is_known:
                     raise StartError(
@@ -364,9 +371,9 @@ class SqliteStore:
             step = wall_minus_boot() - self._wall_minus_boot
             db.execute("update block set promised_until = promised_until + ?", (step,))
             db.execute("update claim set closed_until = closed_until + ?", (step,))
-            db.execute("update peer set known_until = known_until + ?", (step,))
+            db.execute("update peer set known_until = known_until + ?1, served_until = served_until + ?1", (step,))
             db.execute("update peer set protected_until = protected_until + ?1, retired_at = retired_at + ?1", (step,))
-            db.execute("update node set alive_at = alive_at + ?", (step,))
+            db.execute("update node set alive_at = alive_at + ?1, forgotten_until = forgotten_until + ?1", (step,))
             db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
             db.execute("update lease set held_until = held_until + ? where held_until != 0", (step,))

@@ -93,6 +93,8 @@ MIGRATIONS = (
     """
     alter table lease add column stamp integer not null default -1;
     alter table lease add column peer_stamps blob not null default x'';
+    alter table peer add column served_until real;
+    alter table node add column forgotten_until real;
     """,
 )
 WIDE_SLOTS_SINCE = 9

@@ -396,6 +396,8 @@ def test_a_client_that_loses_its_prefix_in_a_full_pool_asks_again_soon():
     withdrawal = first.reply.ias[1]
     assert ([each.valid_s for each in withdrawal.leases], withdrawal.status) == ([0], None)  # else dhclient ignores it
     lan.run_for(first.reply.ias[0].t1_s)
+    first.renew()  # which shows that it has given up the old prefix
+    lan.run_for(min(30, first.reply.ias[0].t1_s))
     assert prefix(first.renew()[1]).length == 60
     assert_disjoint(clients)
 
@@ -447,6 +449,10 @@ def test_a_router_gets_another_prefix_while_its_reserved_one_overlaps_a_former_d
     lan.edit(subnets6=(moved,), reservations=(Reservation((host.mac,), prefix6=reserved),))
     assert len(host.boot()) == 1
     assert_disjoint([holder, host])
+    holder.renew()
+    assert reserved not in map(prefix, host.renew()), "the refusal may have been lost"
+    assert holder.reply.ias[0].t1_s <= 30
+    lan.run_for(30)
     holder.renew()
     lan.run_for(10)
     assert [prefix(text) for text in host.renew()] == [reserved]

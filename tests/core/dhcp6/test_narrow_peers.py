@@ -1,6 +1,7 @@
 """A pair is upgraded from version 0.4, whose slots are the low halves of today's."""
 
 import random
+import re
 import sqlite3
 import subprocess
 from contextlib import closing
@@ -20,6 +21,7 @@ from ddhcp.primitives.identifiers import LOW_HALF
 from ddhcp.sim.disk import Disk
 from ddhcp.sim.older_releases import older_release
 from ddhcp.store.database import SqliteStore
+from ddhcp.store.schema import MIGRATIONS
 from support.dhcp6 import PD, SUBNET, Lan6, address, prefix
 from support.virtual_lan import mac
 
@@ -62,6 +64,8 @@ class ReleasedPair(Lan6):
         with closing(SqliteStore(path, pool)) as store:
             store.commit(saves(self.disks[number]))
         with closing(sqlite3.connect(path)) as db:
+            for table, column in re.findall(r"table (\w+) add column (\w+)", "".join(MIGRATIONS[8:])):
+                db.execute(f"alter table {table} drop column {column}")
             db.execute("pragma user_version = 8")
         with closing(SqliteStore(path, pool)) as store:
             found, disk = store.load(), Disk()

@@ -401,7 +401,7 @@ def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
         lan.give_back(client, at=1 - a)
     lan.start(a)
     assert [lan.storing(lan.held[client]) for client in clients] == [[]] * 6
-    assert fills_the_range(lan, 6 if how == "kill" else 0)  # a server that crashed cannot rule out a later renewal
+    assert fills_the_range(lan, 0)
 
 
 # --- the operator -----------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from . import states
 from .partners import Partners
 from .standing import DEMOTED, Standing
 from .states import AuthorityState
+from .waits import Waits
 
 PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
 
@@ -37,8 +38,9 @@ def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reserva
 class Authority(Component):
     """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
-    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
+    def __init__(self, state: State, standing: Standing, partners: Partners, waits: Waits) -> None:
         super().__init__(state)
+        self._waits = waits
         self._standing = standing
         self._partners = partners
         self._reserved_at: dict[Address, float] = {}  # addresses that were reserved since the start
@@ -57,9 +59,9 @@ class Authority(Component):
             return states.FENCED
         if replicas.is_settling(now):
             return states.SETTLING
-        # Rule 9. The partner ends leases without this node, which would go on renewing them and cannot tell it so.
+        # Rules 9 and 13. The partner ends leases without this node, which would renew them and cannot tell it so.
         context, standing = self._context, self._standing.state
-        if standing is DEMOTED and context.is_muted:
+        if standing is DEMOTED and (context.is_muted or self._is_served_by_deaf_partner(index, now)):
             return states.LEFT_TO_PARTNER
 
         # A member of version 0.4 takes the block for another pool's, and would lease its addresses again.
@@ -86,10 +88,20 @@ class Authority(Component):
         if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
         # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
-        if self._times.is_recovering(replicas, SELF, now):
+        if self._waits.is_recovering(replicas, SELF, now):
             return states.RECOVERING
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
         return states.HELD if is_held else states.NORMAL
+
+    def _is_served_by_deaf_partner(self, index: BlockIndex, now: float) -> bool:
+        first = self._context.pool.first_address(index)
+        serving = [peer for peer in self._peers.partners.values() if peer.served is None or peer.serves(first)]
+        return any(self._partners.is_deaf_and_alone(peer, now) for peer in serving)
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether a partner may have leases in blocks that look unowned."""
+        return self._standing.is_in_doubt
 
     def is_held(self, index: BlockIndex) -> bool:
         """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
@@ -112,7 +124,7 @@ class Authority(Component):
         if state is states.UNCONFIRMED:
             return self._standing.ends_at
         if state is states.RECOVERING:
-            return self._times.recovered_at(replicas, SELF)
+            return self._waits.for_recovery(replicas, SELF).ends_at
         if state is states.HELD and replicas.unknown_leases_until is not None:
             return replicas.unknown_leases_until
         if state.is_allocating and block is not None and block.state is BlockState.CLAIMED:
@@ -150,7 +162,7 @@ class Authority(Component):
         if any(sets.seniority(replicas, node) < sets.seniority(replicas, SELF) for node in others):
             return False
         # The allocator rejoins with an empty disk and is cut off; after the lead time it leases the address again.
-        if replicas.has_live(allocator) and self._times.is_recovering(replicas, allocator, now):
+        if replicas.has_live(allocator) and self._waits.is_recovering(replicas, allocator, now):
             return False
         return self._partners.believes(None if allocator == NOBODY else allocator, now)
 

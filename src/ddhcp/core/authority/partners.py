@@ -29,6 +29,10 @@ AFTER_DECLARATION: Final = 2
 WITH_NEW_LEASES: Final = 3  # and it has bound addresses since they parted
 AFTER_RETIREMENT: Final = 4  # and it has removed the partner
 
+# Flags of a beacon.
+HEARS_NO_PARTNER: Final = 1  # no beacon of the receiver arrives
+HEARS_NO_CLIENT: Final = 2  # nor has any client's message for a lead time
+
 
 class Reuse(enum.Enum):
     """Whether a node ends an expired lease alone if its partner cannot have that lease."""
@@ -90,6 +94,11 @@ class Partners(Component):
         """Whether silence alone declares a peer down, so that a partition may cause a duplicate anyway."""
         return self._context.down_after_s(0) != NEVER
 
+    @property
+    def has_deaf_partner(self) -> bool:
+        """Whether a partner that is heard does not hear this node, and so believes this node's clients."""
+        return any(peer.deaf_since < math.inf for peer in self._peers.partners.values())
+
     def is_heard(self, peer: Peer, now: float) -> bool:
         """Return whether a peer that cannot be reached shows, on any link, that it runs."""
         heard_at = peer.heard_at if peer.heard_at > peer.failed_at + LATE_S and not peer.has_left else -math.inf
@@ -100,6 +109,11 @@ class Partners(Component):
     def is_stopped(self, peer: Peer) -> bool:
         """Return whether a partner has left its share of the blocks to this node, which has all its records."""
         return self.state(peer) is STOPPED
+
+    def has_not_run_since_handover(self, peer: Peer) -> bool:
+        """Return whether this node has listened ever since a partner's clean stop, and has heard no beacon of it."""
+        has_listened = self._context.has_clock_run_since(peer.stopped_at)
+        return self.is_stopped(peer) and has_listened and peer.beacon_at < peer.stopped_at + LATE_S
 
     def believes(self, allocator: NodeIdentity | None, now: float) -> bool:
         """Return whether a client may have got an address from a partner that cannot answer. None stands for any."""
@@ -128,13 +142,14 @@ class Partners(Component):
         for peer in self._peers.partners.values():
             if peer.address in self._peers.retired:
                 continue
-            # A partner counts as normal for some seconds after its crash.
-            if peer.known_term_s < self._context.configured_term_s or self.state(peer) is not NORMAL:
-                known_s = min(known_s, peer.known_term_s or NEVER)
-            # It waits for a stored lease by that lease's term, and by its own lease time for the subnet.
-            if peer.shorter_lease_s < NEVER and (lease := self._leases.binding(address)) is not None:
-                known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
-        return known_s
+            # A partner counts as normal for some seconds after its crash. A missing one may lack a reservation.
+            if peer.known_terms and (peer.known_terms is not self._times.terms or self.state(peer) is not NORMAL):
+                term_s = peer.known_terms.get(self._times.subnet_of(address)) or max(peer.known_terms.values())
+                known_s = min(known_s, term_s)
+            if peer.shorter_lease_s < NEVER and self._leases.binding(address) is not None:
+                known_s = min(known_s, peer.shorter_lease_s)
+        lease = self._leases.binding(address) if known_s < NEVER else None
+        return known_s if lease is None else max(known_s, lease.term_s)  # it waits for a stored lease by that term
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
@@ -156,11 +171,6 @@ class Partners(Component):
             peer.failed_at, peer.heard_at, peer.beacon_at + MISSED_BEACONS * self._context.config.heartbeat_s
         )
         return self.has_timer and bool(peer.partner_address) and peer.is_down and silent_at < at
-
-    def renewals_end_at(self, replicas: ReplicaSet) -> float:
-        """Return when the last lease ends that a partner can have renewed after it was declared down."""
-        former = (peer for peer in self._peers.partners.values() if not replicas.has_live(peer.address))
-        return max((peer.protected_until for peer in former), default=-math.inf)
 
     def keeps_addresses(self, node: NodeIdentity) -> bool:
         """Return whether a partner keeps its free addresses although another member has removed it from a set."""
@@ -184,12 +194,24 @@ class Partners(Component):
 
         If both have bound addresses without the other, neither knows a free one, and both yield.
         """
-        if not peer.beacon_rank or not peer.has_beacon(self._context.config.heartbeat_s, now):
+        if not peer.beacon_rank:
             return False
+        if peer.beacon_at == -math.inf:  # the rank is from a verdict
+            return self.is_heard(peer, now)
+        if not peer.has_beacon(self._context.config.heartbeat_s, now):
+            return False
+        if self.is_deaf_and_alone(peer, now):
+            return True
         own = self.rank(peer)
         if own != peer.beacon_rank:
             return own < peer.beacon_rank
         return own == WITH_NEW_LEASES or self._context.address < peer.address
+
+    def is_deaf_and_alone(self, peer: Peer, now: float) -> bool:
+        """Return whether a partner has declared this node down and does not hear it, so that it cannot yield."""
+        heartbeat_s = self._context.config.heartbeat_s
+        is_deaf = peer.has_beacon(heartbeat_s, now) and peer.beacon_at >= peer.deaf_since + heartbeat_s / 2
+        return is_deaf and (peer.beacon_rank or TOGETHER) >= AFTER_DECLARATION
 
     def has_told_rank(self, peer: Peer, now: float) -> bool:
         """Return whether a partner's beacons show what it has done in this node's absence."""
@@ -215,7 +237,7 @@ class Partners(Component):
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
-        peer.is_stopping, peer.known_term_s = is_stopping, self._context.configured_term_s
+        peer.is_stopping, peer.known_terms = is_stopping, self._times.terms
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
@@ -223,19 +245,40 @@ class Partners(Component):
     def on_acknowledged(self, peer: Peer) -> None:
         """Forget a peer's beacons, because the server link works in both directions."""
         peer.beacon_at, peer.beacon_rank = -math.inf, None
+        peer.deaf_since = peer.idle_since = math.inf
 
     def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
-        peer.protected_until, peer.is_unconfirmed = -math.inf, is_unconfirmed
+        peer.protected_until, peer.served_until, peer.is_unconfirmed = -math.inf, math.inf, is_unconfirmed
 
-    def on_beacon(self, peer: Peer, rank: int | None, now: float) -> None:
-        """Record that a partner runs. If it was declared down, it renews leases that this node would end alone."""
+    def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
+        """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
+        peer.idle_since = min(peer.idle_since, now) if flags & HEARS_NO_CLIENT else math.inf
+        if peer.idle_since < self._context.absence.broadcast_heard_at:
+            return False
         if not peer.has_beacon(self._context.config.heartbeat_s, now):
+            peer.beacons_since, peer.deaf_since = now, math.inf
+        elif flags & HEARS_NO_PARTNER:  # it still believes this node's clients
             peer.beacons_since = now
         peer.beacon_at, peer.beacon_rank = now, rank
-        lease_s = with_margin_s(self._context.longest_term_s) + MISSED_BEACONS * self._context.config.heartbeat_s
-        if peer.protected_until < now + lease_s and self.rank(peer) >= AFTER_DECLARATION:
-            peer.protected_until = now + lease_s * (1 + 1 / PROTECTION_STEPS)
+        peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
+        self._protect(peer, now)
+        return True
+
+    def on_verdict(self, peer: Peer) -> None:
+        """Record that a partner which sends no beacons, and does not hear this node, has declared this node down."""
+        if peer.partner_address and peer.is_unreachable and peer.beacon_rank is None:
+            peer.beacon_rank = AFTER_DECLARATION
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def _protect(self, peer: Peer, now: float) -> None:
+        """Allow for the renewals of a running partner that was declared down, whose leases this node would end."""
+        config, lease_s = self._context.config, with_margin_s(self._context.longest_term_s)
+        unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s
+        is_due = min(peer.served_until, peer.protected_until - lease_s) < unnoticed_until
+        if is_due and self.rank(peer) >= AFTER_DECLARATION:
+            peer.served_until = unnoticed_until + min(lease_s / PROTECTION_STEPS, config.lead_time_s)
+            peer.protected_until = max(peer.protected_until, peer.served_until + lease_s)
             if peer.is_down and now < peer.gone_at:
                 peer.gone_at = peer.protected_until
             self._context.internal_events.append(PeerChanged(peer))
@@ -247,6 +290,8 @@ class Partners(Component):
         missing = sum(other.is_unreachable for other in self._peers.partners.values() if other is not peer)
         is_short = bool(peer.partner_address) and missing < config.replicas
         peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
+        if peer.partner_address:
+            peer.served_until = now
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
         peer.has_handed_over = False
@@ -254,10 +299,9 @@ class Partners(Component):
 
     def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
         """Infer which lease time the partners know: no stored lease is longer than that."""
-        plan = self._leases.plan
-        longest_s = max((row.term_s for row in leases if plan.is_in_ranges(row.address)), default=0)
+        terms = self._times.restore(leases)
         for peer in self._peers.partners.values():
-            peer.known_term_s = longest_s
+            peer.known_terms = terms
 
     def end_waits(self, now: float) -> None:
         """Stop allowing for unknown leases of the peers that are down."""
@@ -269,6 +313,7 @@ class Partners(Component):
     def restore(self, peer: Peer, row: StoredPeer) -> None:
         """Load a peer's state from the store. Version 0.4 stored a stopped partner as down."""
         peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
+        peer.served_until = math.inf if row.served_until is None else row.served_until
         peer.has_handed_over = row.has_resigned
         if row.is_down and not row.has_resigned:
             peer.gone_at = row.known_until

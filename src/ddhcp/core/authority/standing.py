@@ -35,7 +35,7 @@ CURRENT: Final = StandingState(
     is_confirmed=True,
 )  # fmt: skip
 WAITING: Final = StandingState(
-    "waiting", "the node is back from an absence in which it may have been declared down",
+    "waiting", "the node is back from an absence in which it may have been declared down, or has lost its store",
     "any contact with its partners, or 110 seconds", allocates=False, is_confirmed=False,
 )  # fmt: skip
 ALONE: Final = StandingState(
@@ -58,13 +58,18 @@ class Standing(Component):
         self.unconfirmed_at = -math.inf  # a synchronisation counts if it is later
         self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
         self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed
+        self._forgotten_until: float | None = None  # stored: the end of an unknown partner's leases
 
     # --- what the standing allows -----------------------------------------------------------------
 
     @property
     def may_claim(self) -> bool:
-        """Whether this node may claim free blocks. Partners that serve without it claim its share unasked."""
-        return self.state.allocates and not self._has_handed_over and not self._context.is_muted
+        """Whether this node may claim any free block."""
+        return self.state.allocates and not self._context.is_muted
+
+    def has_forgotten(self, now: float) -> bool:
+        """Return whether this node has had a sign of a partner, and knows neither that partner nor its leases."""
+        return self._forgotten_until is not None and now < self._forgotten_until
 
     def knows_free_blocks(self, now: float) -> bool:
         """Return False while leases may run in a block that this partner claimed unheard before it lost its disk."""
@@ -110,6 +115,15 @@ class Standing(Component):
         self._enter(WAITING, now)
         self.unconfirmed_at, self._alive_at = now, None
 
+    def note_forgotten(self, now: float) -> None:
+        """Wait as after a long absence, and allow for an unknown partner for a lease time."""
+        self._forgotten_until = now + GRACE_S + self._context.longest_term_s
+        self.wait(now)
+
+    def note_informed(self) -> None:
+        """Stop allowing for an unknown partner: a peer or the operator has told this node what there is."""
+        self._forgotten_until = None
+
     def serve_alone(self, now: float) -> None:
         """Allocate this node's own free addresses, although the partners have not confirmed its tables."""
         self._enter(ALONE, now)
@@ -134,6 +148,7 @@ class Standing(Component):
     def restore(self, node: StoredNode) -> None:
         """Load what the store knows about this node's last run."""
         self._alive_at, self._has_handed_over = node.alive_at, node.has_resigned
+        self._forgotten_until = node.forgotten_until
 
     def note_alive(self, now: float) -> None:
         """Record that this node runs. Partners may take an unconfirmed node for absent, so its runs do not count."""
@@ -142,4 +157,6 @@ class Standing(Component):
 
     def stored(self, node: StoredNode) -> StoredNode:
         """Add what must outlast a restart to this node's row."""
-        return replace(node, alive_at=self._alive_at, has_resigned=self._has_handed_over)
+        return replace(
+            node, alive_at=self._alive_at, has_resigned=self._has_handed_over, forgotten_until=self._forgotten_until
+        )

@@ -36,8 +36,8 @@ SETTLING: Final = AuthorityState(
     "their answers, or one second",
 )  # fmt: skip
 LEFT_TO_PARTNER: Final = AuthorityState(
-    NOT_SERVING, "left-to-partner", "this node cannot commit, and a running partner serves without it",
-    "a commit, or the partner's silence",
+    NOT_SERVING, "left-to-partner", "a running partner serves without this node, which cannot commit or is not heard",
+    "a commit or synchronisation, or the partner's silence",
 )  # fmt: skip
 UNCLAIMED: Final = AuthorityState(
     NOT_SERVING, "unclaimed", "no member's claim keeps other nodes out of the block", "a new claim"

@@ -8,17 +8,14 @@ A partner that was out of reach for the whole of a binding cannot renew it, and 
 
 from __future__ import annotations
 
-import math
-
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..authority.partners import Partners
-from ..records import StoredMember
+from ..authority.waits import Waits
 from ..safeguards import Safeguard
-from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
-from ..state.failover_times import margin_s, with_margin_s
+from ..state.failover_times import margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
@@ -30,8 +27,9 @@ from .record_publisher import REAFFIRM, REASSIGN, Publisher
 class ExpiryAgreement(Component):
     """Lets replicas agree that a binding has ended. It makes the transitions of ``Lease.ending``."""
 
-    def __init__(self, state: State, partners: Partners, order: GrantOrder, publisher: Publisher) -> None:
+    def __init__(self, state: State, partners: Partners, waits: Waits, order: GrantOrder, publisher: Publisher) -> None:
         super().__init__(state)
+        self._waits = waits
         self._order = order
         self._partners = partners
         self._publisher = publisher
@@ -62,7 +60,7 @@ class ExpiryAgreement(Component):
         if not self._context.has(Safeguard.ENDED_LEASES):
             self._free(lease, replicas, now)
             return
-        not_before = self._unknown_grants_end_at(lease, replicas)
+        not_before = self._waits.for_binding(lease, replicas).ends_at
         if not_before > now:
             self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
         voters = [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
@@ -75,28 +73,6 @@ class ExpiryAgreement(Component):
         if not ending.is_proposed and is_due and are_current:
             lease.ending = ending.proposed()
             self._publisher.send(lease.address, now)
-
-    def _unknown_grants_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
-        """Return until when a lease can run that a replica granted before it went down or lost its disk."""
-        if replicas.lost_at == -math.inf or (
-            lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
-        ):
-            return -math.inf
-        lost = [x for x in replicas.members.values() if not x.is_cleared]
-        if not any(self._may_have_granted(member, lease, replicas) for member in lost):
-            return -math.inf
-        lease_s = with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
-        return max(replicas.lost_at + lease_s, self._partners.renewals_end_at(replicas))
-
-    def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
-        """Return whether a lost member can have granted a binding, and after its release if there is one."""
-        peer, ending = self._peers.get(member.node), lease.ending
-        if member.lost_at is None or (peer is not None and self._partners.cannot_have(peer, lease, replicas)):
-            return False
-        if not ending.is_early or not self._order.is_timed(lease):
-            return True
-        was_silent = peer is not None and self._partners.counts_as_off_since(peer, ending.released_at)
-        return ending.released_at <= member.lost_at and not was_silent
 
     def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
         if lease.state is DECLINED:

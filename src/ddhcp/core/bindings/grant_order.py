@@ -15,7 +15,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
-from ..state.blocks import DRIFT, TRANSIT_S
+from ..state.blocks import DRIFT
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF, Lease
@@ -40,6 +40,13 @@ def expires_by_senders_grant(record: AddressRecord) -> bool:
     """Return whether a record dates its sender's last grant, and nothing has prolonged the lease since."""
     is_prolonged = record.remaining_s + record.granted_ago_ms / 1000 > record.term_s + ROUNDING_S
     return bool(record.flags & _DATES_GRANT) and not is_prolonged
+
+
+def is_granted_after(record: AddressRecord, at: float, now: float) -> bool:
+    """Return whether the sender's own clock shows that it has granted a lease after an instant, which still runs."""
+    granted_at = now - record.granted_ago_ms / 1000 * (1 + DRIFT)
+    is_dated = bool(record.flags & _DATES_GRANT) and not record.flags & wire.IS_AGE_OF_GRANT
+    return is_dated and at < granted_at and now < granted_at + record.term_s
 
 
 def was_granted_after_decline(lease: Lease, declined: AddressRecord, now: float) -> bool:
@@ -89,23 +96,12 @@ class GrantOrder(Component):
             return Order.AFTER
         return Order.BEFORE if is_idle else Order.UNKNOWN
 
-    def is_timed(self, lease: Lease) -> bool:
-        """Return whether this node's clock has run since a release."""
-        released_at = lease.ending.released_at
-        return released_at > self._context.started_at and released_at >= self._context.absence.clock_resumed_at
-
-    def is_renewed_since(self, record: AddressRecord, lease: Lease, now: float) -> bool:
-        """Return whether the sender's clock shows a running grant well after a release, which may be a forged one."""
-        granted_at = now - record.granted_ago_ms / 1000 * (1 + DRIFT)
-        is_dated = bool(record.flags & _DATES_GRANT) and not record.flags & wire.IS_AGE_OF_GRANT
-        return is_dated and lease.ending.released_at + 2 * TRANSIT_S < granted_at and now < granted_at + record.term_s
-
     def _has_not_granted(self, record: AddressRecord, sender: NodeIdentity, lease: Lease, now: float) -> bool:
-        if self.is_timed(lease):
+        if self._context.has_clock_run_since(lease.ending.released_at):
             if record.granted_ago_ms / 1000 >= (now - lease.ending.released_at) * (1 + DRIFT):
                 return True
-            if self.is_renewed_since(record, lease, now):
-                return False
+            if is_granted_after(record, lease.ending.released_at, now):
+                return False  # a renewal, which has no stamp; the release may be forged, or the operator's
         if record.stamp == wire.NO_STAMP:
             return False
         return not record.stamp or _entry(sender, record.stamp) in _entries(lease)

@@ -15,7 +15,7 @@ from ..ipv6.binding import Binding6
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, KEPT, LEASED, OFFERED, SELF, Lease
+from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease
 from ..state.relation import has_hardware, key_to_keep
 from .client_request import Applicant, ClientRequest
 from .grant_order import GrantOrder
@@ -209,7 +209,7 @@ class Granting(Component):
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
-        elif other.state is LEASED or (other.state is KEPT and client is None and not other.ending.is_released):
+        elif other.state is LEASED:
             # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
             if chosen >= FIRST_SLOT and client is not None and (client.peer is None or client.peer.partner_address):
                 return

@@ -33,6 +33,7 @@ REPEATED_S: Final = 10  # a REQUEST within this time of the first one is a retra
 CONFIGURED: Final = "configured"
 REQUESTED: Final = "requested"
 RESERVATION_PENDING: Final = "reservation-pending"
+NOT_RESERVED: Final = "not-reserved"
 PARTNER_LEASE_TIME: Final = "partner-lease-time"
 PREFIX_LIFETIME: Final = "prefix-lifetime"
 FEW_ADDRESSES: Final = "few-addresses"
@@ -105,6 +106,8 @@ class LeaseTimes(Component):
         length = self._wanted(client)
         if self._awaits_reservation(client, address):
             length.limit(INTERIM_LEASE_S, RESERVATION_PENDING)
+        if client.reservation is not None and self._leases.plan.is_dynamic(address):
+            length.limit(self._times.longest_s(self._context.pool.index_of(address)), NOT_RESERVED)
         # A partner that takes over waits no longer than the lease time that it knows.
         if purpose is not TO_FORWARD and self._peers.partners and self._leases.plan.is_in_ranges(address):
             length.limit(self._partners.known_term_s(address), PARTNER_LEASE_TIME)
@@ -144,7 +147,7 @@ class LeaseTimes(Component):
             return Length(wanted_s, CONFIGURED if wanted_s == client.lease_s else REQUESTED)
         # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
         is_applied = wanted_s > 0 and applies_policy(client.peer)
-        length = Length(max(context.lease_time_s, context.longest_term_s if is_applied else 0), CONFIGURED)
+        length = Length(max(context.lease_time_s, context.longest_grant_s if is_applied else 0), CONFIGURED)
         length.limit(wanted_s or math.inf, OTHER_SERVER)
         return length
 
@@ -243,7 +246,6 @@ class LeaseTimes(Component):
     def prolong_claim(self, client: Applicant, index: BlockIndex, now: float) -> None:
         """Announce a block of this node anew if its claim does not cover the lease that a client wants."""
         lease_s, block = self._wanted(client).seconds, self._table.ours.get(index)
-        self._context.cover_lease(lease_s)
         if block is not None:
             self._announcer.prolong(block, self._claim_needed_s(index, lease_s, now), now)
 

@@ -14,12 +14,20 @@ from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..ipv6.binding import read_relay_field
+from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, UNIDENTIFIED, Lease, LeaseState
 from ..state.relation import relation
 from .expiry_agreement import ExpiryAgreement
-from .grant_order import ROUNDING_S, GrantOrder, Order, expires_by_senders_grant, was_granted_after_decline
+from .grant_order import (
+    ROUNDING_S,
+    GrantOrder,
+    Order,
+    expires_by_senders_grant,
+    is_granted_after,
+    was_granted_after_decline,
+)
 from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
 
 
@@ -130,7 +138,9 @@ class RecordMerger(Component):
     def _has_agreed_too_soon(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether a member has accepted a release that predates its last grant; a proposal has no date."""
         is_plain_agreement = record.flags & (wire.HAS_AGREED | wire.IS_RELEASED) == wire.HAS_AGREED
-        return is_plain_agreement and ours.ending.is_early and self._order.is_renewed_since(record, ours, now)
+        if not is_plain_agreement or not ours.ending.is_early:
+            return False
+        return is_granted_after(record, ours.ending.released_at + 2 * TRANSIT_S, now)
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
         if record.allocator == self._context.address:

@@ -152,6 +152,11 @@ def wants_standby(peer: Peer) -> bool:
     return bool(peer.partner_address) and peer.can(WANTS_STANDBY)
 
 
+def reads_beacon_flags(peer: Peer) -> bool:
+    """Return whether a partner, heard or stored, can tell a node that receives nothing from one that serves."""
+    return bool(peer.capabilities & CAN_STAND_BY)
+
+
 def has_wide_slots(peer: Peer) -> bool:
     """Return whether a peer sends the high halves of slots."""
     return peer.can(CAN_WIDEN)

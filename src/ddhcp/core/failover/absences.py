@@ -9,6 +9,7 @@ from typing import Final
 from ..authority.partners import Partners
 from ..authority.standing import CURRENT, DEMOTED, GRACE_S, WAITING, Standing
 from ..compat.capabilities import takes_handovers
+from ..events import Start
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..membership.failure_detection import MAX_PARTNERS, FailureDetector
@@ -16,7 +17,9 @@ from ..ownership.ownership import Ownership
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
 from ..state.absence import Cause
+from ..state.blocks import UNKNOWN_ADDRESS
 from ..state.component import Component, State
+from ..state.internal_events import WaitEnded
 from .supervisor import Supervisor
 
 MIN_NOTE_INTERVAL_S: Final = 5.0
@@ -39,7 +42,7 @@ class Absences(Component):
         self._channels = channels
         self._data_loss = data_loss
         self._supervisor = supervisor
-        self._noted_at = -math.inf
+        self._noted_at = self._empty_until = -math.inf
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process, and the end of a wait. Called before every event."""
@@ -53,6 +56,7 @@ class Absences(Component):
         """Stop allocating until the records are compared, and stop renewing too if this node was probably replaced."""
         context, sets = self._context, self._replica_sets
         absence, is_unregistered = context.absence, cause is Cause.UNREGISTERED
+        absence.ended_at = now
         clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
         if not context.config.has_registry:
             self._doubt(cause, absent_s, now)
@@ -71,7 +75,7 @@ class Absences(Component):
                 # One member may have seen this node unregistered although another did not.
                 sets.fence(replicas, needs_all=context.config.has_registry)
         self._channels.reconnect(now)
-        self._detector.send_beacons()  # the answers arrive before the partners count as unreachable
+        self._detector.send_beacons(now)  # the answers arrive before the partners count as unreachable
         for replicas in sets.all():
             sets.resynchronise(replicas, now)
         self._supervisor.review_all()
@@ -79,6 +83,55 @@ class Absences(Component):
             # Claims keep out the nodes that do not store a block. Partners do, and must go on renewing its leases.
             has_outsiders = context.config.has_registry or not self._peers.are_all_partners(MAX_PARTNERS)
             self._ownership.on_clock_stop(clock_stopped_s if has_outsiders else 0.0, now)
+
+    # --- a node that has forgotten its partners ----------------------------------------------------
+
+    def on_start(self, event: Start, now: float) -> None:
+        """Doubt the tables after a start. A damaged store is evidence that leases were forgotten."""
+        standing, absent_s = self._standing, self._standing.absent_s(now)
+        if event.node is None and not event.leases:
+            self._empty_until = now + GRACE_S
+        if event.is_damaged or (standing.has_forgotten(now) and absent_s == math.inf):
+            self.on_unknown_partner(now)
+        self.on_absence(Cause.START, now, absent_s)
+
+    def on_sign_of_partner(self, now: float) -> None:
+        """Handle a named peer or a stranger's beacon. Beside an empty store, both are evidence of a loss."""
+        if not self._peers and (now < self._empty_until or self._standing.has_forgotten(now)):
+            self.on_unknown_partner(now)
+
+    def on_peers_named(self, now: float) -> None:
+        """Wait once for the peers that the configuration names, if the store is empty."""
+        if not self._standing.has_forgotten(now):
+            self.on_sign_of_partner(now)
+
+    def on_unknown_partner(self, now: float) -> None:
+        """Begin or prolong the wait for a partner that this node does not know."""
+        if not self._context.is_replicated or self._context.config.has_registry:
+            return
+        was_waiting = self._standing.state is WAITING
+        self._standing.note_forgotten(now)
+        if not was_waiting:
+            self._supervisor.review_all()
+        if self._context.address != UNKNOWN_ADDRESS and (not was_waiting or now >= self._noted_at + GRACE_S):
+            self.note_alive(now)
+
+    def _review_forgotten(self, now: float) -> None:
+        """Trust the usual rules again once a partner has answered, or the nodes of a mesh have told their claims."""
+        partners = self._live_partners()
+        for peer in partners:
+            self._channels.greet(peer, now)
+        is_in_mesh = bool(self._peers) and not self._peers.partners and not self._ownership.is_learning
+        if is_in_mesh or any(self._channels.has_compared(peer, self._context.started_at) for peer in partners):
+            self.overrule(now)
+
+    def overrule(self, now: float) -> None:
+        """Stop waiting for the partners, known or not."""
+        self._empty_until = -math.inf
+        self.end_wait(now)
+        if self._standing.has_forgotten(now):
+            self._standing.note_informed()
+            self.note_alive(now)
 
     # --- standing ---------------------------------------------------------------------------------
 
@@ -109,6 +162,8 @@ class Absences(Component):
         """Make the transition that the partners' messages or silence call for, if any."""
         standing = self._standing
         before = standing.state
+        if standing.has_forgotten(now):
+            self._review_forgotten(now)
         if self._is_outranked(now):
             if before is not DEMOTED:
                 standing.demote(now)
@@ -154,7 +209,7 @@ class Absences(Component):
     def on_verdict(self, now: float) -> None:
         """Stop waiting for partners that the operator knows to be off."""
         if not self._live_partners():
-            self.end_wait(now)
+            self.overrule(now)
 
     def end_wait(self, now: float) -> None:
         """Stop waiting for the partners to boot."""
@@ -163,6 +218,7 @@ class Absences(Component):
                 self._context.log(logging.WARNING, "serving-unconfirmed", seconds=int(GRACE_S))
             self._standing.serve_alone(now)
             self._supervisor.review_all()
+            self._context.internal_events.append(WaitEnded())
 
     def note_alive(self, now: float) -> None:
         """Store that this node runs, so that its next start can tell how long it was off."""

@@ -7,7 +7,7 @@ import math
 
 from ...primitives.identifiers import NodeIdentity
 from ..authority.partners import Partners
-from ..authority.standing import Standing
+from ..authority.waits import Waits
 from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -22,9 +22,9 @@ class AddressTakeover(Component):
     both copies of a lease may be, and the wait is a full lease time.
     """
 
-    def __init__(self, state: State, standing: Standing, partners: Partners, publisher: Publisher) -> None:
+    def __init__(self, state: State, partners: Partners, waits: Waits, publisher: Publisher) -> None:
         super().__init__(state)
-        self._standing = standing
+        self._waits = waits
         self._partners = partners
         self._publisher = publisher
 
@@ -42,7 +42,7 @@ class AddressTakeover(Component):
         is_whole = all(
             x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()
         )
-        complete_at = self._times.lost_leases_end_at(replicas)
+        complete_at = self._waits.for_full_copy(replicas).ends_at
         if may_lack and not is_whole and complete_at > now:
             return complete_at
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
@@ -65,7 +65,7 @@ class AddressTakeover(Component):
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
-        complete_at = self._times.lost_leases_end_at(replicas)
+        complete_at = self._waits.for_full_copy(replicas).ends_at
         if replicas.losses() > 1 and complete_at > now:
             return complete_at
         self._replica_sets.cover(replicas)
@@ -75,22 +75,18 @@ class AddressTakeover(Component):
         """Return from when another member may allocate its free addresses; infinity while it lacks records."""
         if not replicas.has_active(node) or replicas.syncing_since is not None:
             return math.inf
-        return self._times.recovered_at(replicas, node)
-
-    def takeover_at(self, replicas: ReplicaSet) -> float:
-        """Return when no lease can run any more on the free addresses of former members."""
-        return max(self._times.takeover_at(replicas), self._partners.renewals_end_at(replicas))
+        return self._waits.for_recovery(replicas, node).ends_at
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
         """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""
         sets, index = self._replica_sets, replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         former = [node for node in former if not self._partners.keeps_addresses(node)]
-        if not former or not replicas.epoch or replicas.uncompared or not self._standing.state.is_confirmed:
+        if not former or not replicas.epoch or replicas.uncompared:
             return math.inf
         if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
             return math.inf
-        safe_at = self.takeover_at(replicas)
+        safe_at = self._waits.for_takeover(replicas).or_longer(self._waits.for_confirmation(index)).ends_at
         if safe_at > now:
             return safe_at
         addresses = [address for node in former for address in self._leases.unbound_at(index, node)]

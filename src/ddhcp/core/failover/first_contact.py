@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
+from ..authority.standing import Standing
 from ..membership.discovery import PeerDiscovery
 from ..membership.failure_detection import FailureDetector
 from ..membership.startup_learning import LISTENED_S
@@ -25,8 +26,16 @@ MAX_HELD: Final = 4096  # messages; the clients of further ones retransmit
 class FirstContact(Component):
     """Holds client messages back for the moment in which other servers can answer."""
 
-    def __init__(self, state: State, discovery: PeerDiscovery, detector: FailureDetector, ownership: Ownership) -> None:
+    def __init__(
+        self,
+        state: State,
+        standing: Standing,
+        discovery: PeerDiscovery,
+        detector: FailureDetector,
+        ownership: Ownership,
+    ) -> None:
         super().__init__(state)
+        self._standing = standing
         self._discovery = discovery
         self._detector = detector
         self._ownership = ownership
@@ -45,10 +54,13 @@ class FirstContact(Component):
     def _look(self, now: float, *, is_first: bool) -> None:
         partners, heartbeat_s = self._peers.partners.values(), self._context.config.heartbeat_s
         self._was_alone = is_first and not self._peers and self._ownership.has_learned
-        if self._was_alone or (partners and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)):
-            self._until = now + (STRANGERS_S if self._was_alone else PARTNERS_S)
+        # An unknown partner holds the client back too, and must still be the first to answer.
+        are_silent = bool(partners) and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)
+        lacks_partner = are_silent or self._standing.has_forgotten(now)
+        if self._was_alone or lacks_partner:
+            self._until = now + (PARTNERS_S if lacks_partner else STRANGERS_S)
             self._discovery.discover_peers(now)
-            self._detector.send_beacons()
+            self._detector.send_beacons(now)
 
     def hold(self, handle: Callable[[float], None]) -> None:
         """Have a client's message handled when the other servers have had the time to answer."""

@@ -15,6 +15,7 @@ from ...swarm.identity import (
     Roster,
     RosterEntry,
 )
+from ..authority.partners import Partners
 from ..identity.peer import Peer
 from ..identity.transport import MAX_ROUTED
 from ..membership.discovery import FEW_PEERS, PeerDiscovery
@@ -34,10 +35,16 @@ class RosterExchange(Component):
     """Sends and applies ROSTER messages, greets routed addresses, and removes retired peers from the tables."""
 
     def __init__(
-        self, state: State, discovery: PeerDiscovery, detector: FailureDetector, persisted_peers: PersistedPeers,
+        self,
+        state: State,
+        partners: Partners,
+        discovery: PeerDiscovery,
+        detector: FailureDetector,
+        persisted_peers: PersistedPeers,
         channels: Channels,
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(state)
+        self._partners = partners
         self._discovery = discovery
         self._detector = detector
         self._persisted_peers = persisted_peers
@@ -138,6 +145,8 @@ class RosterExchange(Component):
         context = self._context
         for entry in message.entries:
             peer, at = self._peers.get(entry.node), now - entry.age_s
+            if entry.node == context.address and entry.verdict:
+                self._partners.on_verdict(sender)
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
             is_silent = peer is None or (peer.last_sign_at < at - 1 and not self._may_answer(peer))

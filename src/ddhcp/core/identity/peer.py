@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from ipaddress import IPv6Address
 
@@ -63,7 +63,9 @@ class Peer:
 
     ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
     ``protected_until``: until then it may have leases although it is down.
-    ``known_term_s``: the longest configured lease time when it last replicated, 0 if unknown.
+    ``served_until``: when it can last have granted one of those; infinity if that is unknown.
+    ``known_terms``: the longest lease time of each subnet when it last replicated.
+    ``deaf_since``, ``idle_since``: since when its beacons say that it hears neither this node, nor any client.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
@@ -112,7 +114,10 @@ class Peer:
     has_handed_over: bool = False
     is_stopping: bool = False
     protected_until: float = -math.inf
-    known_term_s: int = 0
+    served_until: float = math.inf
+    known_terms: dict[Address, int] = field(default_factory=dict)
+    deaf_since: float = math.inf
+    idle_since: float = math.inf
     silent_since: float = math.inf
     sequence: int = 0
     is_unconfirmed: bool = False

@@ -9,6 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ..authority.partners import DOWN, INTERRUPTED, LATE_S, NORMAL
+from ..authority.waits import ALL_FREE, OWN_FREE, PARTNERS_FREE, REASONS
 from ..config import NEVER
 from ..identity.peer import Peer
 from ..policy import LONGEST_GRANT_S
@@ -16,12 +17,17 @@ from ..pool import FIRST_SLOT
 from ..state.component import Component
 from ..state.lease import SELF
 from ..state.replica_sets import NOBODY, ReplicaSet
-from ..views import RedundancyView, ReplicaPeerView
+from ..views import RedundancyView, ReplicaPeerView, WaitView
 from ..wiring import Components
+from .waits import WaitInspection
 
 # Phases that users see besides the rows of the table of partner states.
 UNCONFIRMED: Final = "unconfirmed"  # ``interrupted``, as a node sees it that is back from an absence
 RECOVERING: Final = "recovering"  # ``normal``, but one of the two has lost records
+
+
+def _longest_s(waits: tuple[WaitView, ...], addresses: str) -> float:
+    return max((wait.ends_s for wait in waits if REASONS[wait.reason].addresses == addresses), default=0.0)
 
 
 class RedundancyInspection(Component):
@@ -32,26 +38,21 @@ class RedundancyInspection(Component):
         self._components = components
         self._standing = components.standing
         self._partners = components.partners
+        self._waits = components.waits
+        self.waits = WaitInspection(components)
 
     def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         leases, context, channels = self._leases, self._context, self._components.channels
-        unreplicated, recovering_s, takeover_s = 0, 0.0, 0.0
-        leases6 = unreplicated6 = 0
+        unreplicated = leases6 = unreplicated6 = 0
         for replicas in self._replica_sets.all():
             leased = leases.usage(replicas.index)[1]
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
             if self._lacks_replicas(replicas):
                 unreplicated, unreplicated6 = unreplicated + leased, unreplicated6 + leased6
-            recovering_s = max(recovering_s, self._times.recovered_at(replicas, SELF) - now)
-            if not replicas.has_active(SELF) and not replicas.uncompared:  # no member had all records
-                recovering_s = max(recovering_s, self._times.lost_leases_end_at(replicas) - now)
-            former = [x for x in replicas.members if not replicas.has_live(x) and leases.unbound_at(replicas.index, x)]
-            if former:
-                takeover_s = max(takeover_s, self._components.takeover.takeover_at(replicas) - now)
-        if not self._standing.state.is_confirmed:  # it also takes the unclaimed blocks only then
-            takeover_s = max([takeover_s, *(x.gone_at - now for x in self._peers.partners.values() if x.is_down)])
+        waits = self.waits.all(now)
+        recovering_s, takeover_s = _longest_s(waits, OWN_FREE), _longest_s(waits, PARTNERS_FREE)
         watched = [x.peer for x in channels.all() if channels.is_watched(x.peer)]
         peers = tuple(
             self._peer_view(peer, name_of(peer.address), takeover_s, now)
@@ -61,8 +62,8 @@ class RedundancyInspection(Component):
         return RedundancyView(
             leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s,
             LONGEST_GRANT_S if self._components.lease_times.has_older_nodes(now) else None, takeover_s,
-            not self._partners.has_timer, self._standing.is_back_from_stop, self._standing.after_wait(now) - now,
-            self._components.roster.unreached(), leases6, unreplicated6, self._standing.state.name,
+            not self._partners.has_timer, self._standing.is_back_from_stop, _longest_s(waits, ALL_FREE),
+            self._components.roster.unreached(), leases6, unreplicated6, self._standing.state.name, waits,
         )  # fmt: skip
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:
@@ -112,7 +113,7 @@ class RedundancyInspection(Component):
             if peer.partner_address and not self._standing.state.is_confirmed and not is_compared:
                 return UNCONFIRMED
         for replicas in self._replica_sets.shared_with(peer.address) if state is NORMAL else ():
-            if self._times.is_recovering(replicas, SELF, now) or self._times.is_recovering(replicas, peer.address, now):
+            if self._waits.is_recovering(replicas, SELF, now) or self._waits.is_recovering(replicas, peer.address, now):
                 return RECOVERING
         return state.name
 
@@ -122,7 +123,7 @@ class RedundancyInspection(Component):
             return now + takeover_s
         if phase == RECOVERING:
             shared = self._replica_sets.shared_with(peer.address)
-            return max(self._times.recovered_at(x, node) for x in shared for node in (SELF, peer.address))
+            return max(self._waits.for_recovery(x, node).ends_at for x in shared for node in (SELF, peer.address))
         if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
             return self._standing.ends_at
         if self._partners.is_heard(peer, now):

@@ -23,7 +23,18 @@ from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.lease import DECLINED, LEASED
 from ..state.limits import remember
-from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, ReplicaPeerView, Sighting, Totals, Wait
+from ..views import (
+    BlockView,
+    Census,
+    PeerView,
+    RedundancyView,
+    RegistryView,
+    ReplicaPeerView,
+    Sighting,
+    Totals,
+    Wait,
+    WaitView,
+)
 from ..wiring import Components
 from .redundancy import RedundancyInspection
 from .slots import SlotInspection
@@ -385,6 +396,10 @@ class Inspection(Component):
     def redundancy(self, now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         return self._redundancy.view(self.name_of, now)
+
+    def wait_for(self, address: Address, now: float) -> WaitView | None:
+        """Return the wait that keeps new clients from an address or slot, if there is one."""
+        return self._redundancy.waits.at(address, now)
 
     def known_peers(self, now: float) -> list[ReplicaPeerView]:
         """Return the failover state of all ddhcp peers, including those that share no leases with this node."""

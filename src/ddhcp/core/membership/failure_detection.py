@@ -10,12 +10,12 @@ import logging
 import math
 from typing import Final
 
-from ...dhcp.constants import SERVER_PORT
+from ...dhcp.constants import BROADCAST_MAC, SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import ServedLink
-from ..authority.partners import AFTER_RETIREMENT, Partners
+from ..authority.partners import AFTER_RETIREMENT, HEARS_NO_CLIENT, HEARS_NO_PARTNER, Partners
 from ..authority.standing import Standing
-from ..compat.capabilities import joins_replica_sets, takes_handovers
+from ..compat.capabilities import joins_replica_sets, reads_beacon_flags, takes_handovers
 from ..effects import SendDhcp, SendDhcp6
 from ..events import ClientLink
 from ..identity.peer import Peer
@@ -24,7 +24,7 @@ from ..state.component import Component, State
 from ..state.internal_events import PeerChanged
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
-BEACON: Final = b"ddhcp-alive:"  # followed by the sender's identity and rank; no BOOTP message begins so
+BEACON: Final = b"ddhcp-alive:"  # followed by the sender's identity, rank and flags; no BOOTP message begins so
 _RANK_AT: Final = len(BEACON) + 16
 _RETIRED: Final = bytes((AFTER_RETIREMENT,))
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
@@ -201,10 +201,12 @@ class FailureDetector(Component):
         # declare this node down meanwhile. The interval prevents a reply loop.
         heartbeat_s = self._context.config.heartbeat_s
         is_due = now >= peer.beacon_at + (0.9 * heartbeat_s if peer.is_unreachable else heartbeat_s / 2)
-        self._partners.on_beacon(peer, data[_RANK_AT] if len(data) > _RANK_AT else None, now)
+        rank = data[_RANK_AT] if len(data) > _RANK_AT else None
+        if not self._partners.on_beacon(peer, rank, int.from_bytes(data[_RANK_AT + 1 : _RANK_AT + 2], "big"), now):
+            return
         peer.awaited_until = now + self._context.silence_s
         if is_due:
-            self._send_beacon(peer)
+            self._send_beacon(peer, now)
 
     def answer_retired(self, beacon: bytes, source: Address) -> None:
         """Tell a retired partner that has returned without its server link to leave new clients to this node."""
@@ -213,18 +215,27 @@ class FailureDetector(Component):
         if is_removed and beacon[_RANK_AT:] not in (b"", _RETIRED):  # two such answers would never end
             self._send(source, _RETIRED)
 
-    def send_beacons(self) -> None:
+    def send_beacons(self, now: float) -> None:
         """Ask all partners for a beacon, which shows whether they serve without this node."""
         for peer in self._peers.partners.values():
-            self._send_beacon(peer)
+            self._send_beacon(peer, now)
 
-    def _send_beacon(self, peer: Peer) -> None:
+    def _send_beacon(self, peer: Peer, now: float) -> None:
         # A replacement has the address of a partner that is down, and would take that rank for its own.
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
-        if all(peer.last_sign_at >= other.last_sign_at for other in sharing):
-            self._send(peer.partner_address, bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b"")
+        if any(peer.last_sign_at < other.last_sign_at for other in sharing):
+            return
+        rank = bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b""
+        config = self._context.config
+        if not reads_beacon_flags(peer) or not peer.is_silent_everywhere(config.heartbeat_s, now):
+            self._send(peer.partner_address, rank)
+            return
+        is_idle = now > self._context.absence.client_heard_at + config.lead_time_s
+        flags = HEARS_NO_PARTNER | (HEARS_NO_CLIENT if is_idle and peer.partner_address < FIRST_SLOT else 0)
+        self._send(peer.partner_address, rank + bytes((flags,)), may_lack_arp=True)
 
-    def _send(self, address: Address, rank: bytes) -> None:
+    def _send(self, address: Address, rank: bytes, *, may_lack_arp: bool = False) -> None:
+        """Send a beacon. ``may_lack_arp``: the receiver's frames may be lost, so a copy goes in a broadcast frame."""
         route = self._link_to(address)
         if route is None or self._context.is_muted:
             return
@@ -233,6 +244,8 @@ class FailureDetector(Component):
             self._context.effects.append(SendDhcp6(route[0], beacon, _DHCP6_SERVERS, _DHCP6_PORT))
         else:
             self._context.effects.append(SendDhcp(route[0], beacon, route[1], address, SERVER_PORT, None))
+            if may_lack_arp and any(self._links[route[0]].mac):
+                self._context.effects.append(SendDhcp(route[0], beacon, route[1], address, SERVER_PORT, BROADCAST_MAC))
 
     def watch(self, now: float) -> None:
         """Begin to send liveness beacons on the client link, as a failover partner may have become unreachable."""
@@ -250,7 +263,7 @@ class FailureDetector(Component):
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
         self._check_at = now + context.config.heartbeat_s if missing else math.inf
         for peer in missing:
-            self._send_beacon(peer)
+            self._send_beacon(peer, now)
             # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
             forgotten_at = max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, context.longest_term_s)

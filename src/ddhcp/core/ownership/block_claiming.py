@@ -15,6 +15,7 @@ from itertools import islice
 
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..authority.standing import Standing
+from ..authority.waits import Waits
 from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
@@ -39,10 +40,17 @@ class BlockClaimer(Component):
     """
 
     def __init__(
-        self, state: State, standing: Standing, learning: Learning, placement: Placement,
-        arbitration: ClaimArbitration, claims: Claims,
-    ) -> None:  # fmt: skip
+        self,
+        state: State,
+        standing: Standing,
+        waits: Waits,
+        learning: Learning,
+        placement: Placement,
+        arbitration: ClaimArbitration,
+        claims: Claims,
+    ) -> None:
         super().__init__(state)
+        self._waits = waits
         self._standing = standing
         self._learning = learning
         self._placement = placement
@@ -70,16 +78,19 @@ class BlockClaimer(Component):
 
     # --- demand -------------------------------------------------------------------------------------
 
-    def _may_claim(self, now: float) -> bool:
+    def _may_claim(self, scope: ScopeNumber, now: float) -> bool:
         context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
         is_informed = not self._learning.is_running and self._standing.knows_free_blocks(now)
+        if self._standing.is_back_from_stop:  # partners that serve without this node claim its share unasked
+            index = context.pool.index_of(self._leases.plan.address_in(scope))
+            is_informed = is_informed and now >= self._waits.for_confirmation(index).ends_at
         return is_active and is_informed and self._standing.may_claim
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
         is_free = self._table.state(index) is BlockState.FREE and not self._narrow.is_left_to_them(index, now)
-        if is_free and self._may_claim(now):
+        if is_free and all(self._may_claim(scope, now) for scope in self._leases.plan.scopes_in(index) or [HOME_SCOPE]):
             self._claim_free([index], now)
 
     def reclaim(self, index: BlockIndex, now: float) -> None:
@@ -99,7 +110,7 @@ class BlockClaimer(Component):
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
         waiting = self._demand.in_scope(scope)
         has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
-        if not has_clients or not self._may_claim(now):
+        if not has_clients or not self._may_claim(scope, now):
             return
         supply = self._supply_of(scope)
         if wanted := supply.missing_blocks(waiting, now):

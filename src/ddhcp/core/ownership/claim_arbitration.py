@@ -18,6 +18,7 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm.wide import per_message
 from ..authority.partners import Partners
 from ..authority.standing import Standing
+from ..authority.waits import Waits
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
@@ -47,10 +48,17 @@ class ClaimArbitration(Component):
     """Requests consent to block claims from the nodes that arbitrate them, and arbitrates for peers."""
 
     def __init__(
-        self, state: State, standing: Standing, partners: Partners, discovery: PeerDiscovery, placement: Placement,
+        self,
+        state: State,
+        standing: Standing,
+        partners: Partners,
+        waits: Waits,
+        discovery: PeerDiscovery,
+        placement: Placement,
         persisted_claims: PersistedClaims,
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(state)
+        self._waits = waits
         self._standing = standing
         self._partners = partners
         self._discovery = discovery
@@ -86,6 +94,8 @@ class ClaimArbitration(Component):
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address
+        if peer.is_down and now >= self._waits.for_share(peer, index).ends_at:
+            return False
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
         return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
 
@@ -213,7 +223,9 @@ class ClaimArbitration(Component):
         if granted is None:
             return False
         peer = self._peers.get(granted[0])
-        if now < granted[1] + self._context.silence_s and (peer is None or now < peer.gone_at):
+        if now < granted[1] + self._context.silence_s and (
+            peer is None or now < self._waits.for_share(peer, index).ends_at
+        ):
             return True
         self._revoke(index, now)
         return False

@@ -11,6 +11,7 @@ from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
+FIRST_SEQUENCE: Final = 1  # in the first message of a node with an empty store
 ROUND_TRIP_STEP_S: Final = 0.5
 
 
@@ -81,15 +82,23 @@ class Channel:
         self.round_trip_s = min(now - self.waiting_since, self.round_trip_s + ROUND_TRIP_STEP_S)
         self.waiting_since = now
 
-    def restart(self, incarnation: bytes, now: float) -> None:
-        """Expect a new replication stream from a peer that has restarted."""
+    def restart(self, incarnation: bytes, now: float, *, has_handed_over: bool) -> None:
+        """Expect a new replication stream from a peer that has restarted. After a handover, it may lose its disk."""
         # This node restores an unreplicated lease, which opens the channel before the peer's row is read. The peer has
         # kept running, and would take the stored sequence as proof that its disk was rolled back (rule 7).
-        if not self.incarnation:
+        if not self.incarnation or has_handed_over:
             self._remembered = self.peer.sequence
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
         self._early.clear()
+
+    def is_store_new(self, sequence: int) -> bool:
+        """Return whether the first commit sequence of a peer's process shows that its store was replaced."""
+        return sequence <= FIRST_SEQUENCE < self._remembered
+
+    def forget_sequence(self) -> None:
+        """Report no loss to a peer with a new store."""
+        self._remembered = 0
 
     def check_remembered(self, sequence: int) -> None:
         """Report the remembered commit sequence if the peer's is lower. Otherwise the peer may never have restarted."""

@@ -164,10 +164,17 @@ class Channels(Component):
         """Probe an unreachable peer from which a message has arrived."""
         self._schedule(self.to(peer, now), now)
 
+    def greet(self, peer: Peer, now: float) -> None:
+        """Probe a peer that has never answered, without waiting for the first heartbeat."""
+        channel = self.to(peer, now)
+        if channel.acknowledged_at == -math.inf and not channel.in_flight and not peer.is_unreachable:
+            channel.sent_at = -math.inf
+            self._schedule(channel, now)
+
     def confirm_lease_time(self, now: float) -> None:
         """Probe the partners that have not answered since the lease time was changed."""
         for peer in self._peers.partners.values():
-            if peer.known_term_s != self._context.configured_term_s:
+            if peer.known_terms is not self._times.terms:
                 for replicas in islice(self._replica_sets.shared_with(peer.address), 1):
                     self.update(peer, replicas.index, now)
 
@@ -184,7 +191,7 @@ class Channels(Component):
             return True
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
             return False
-        channel.restart(incarnation, now)
+        channel.restart(incarnation, now, has_handed_over=self._partners.is_stopped(channel.peer))
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
@@ -223,6 +230,8 @@ class Channels(Component):
             self._context.count("swarm.drop.stale")
             return []
         self._schedule(channel, now)
+        if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(peer):
+            self._readmit(channel)
         channel.check_remembered(message.sequence)
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
@@ -238,6 +247,13 @@ class Channels(Component):
         elif message.acknowledged >= channel.base:
             self._on_acknowledged(channel, message.acknowledged, now)
         return channel.accept(message)
+
+    def _readmit(self, channel: Channel) -> None:
+        """Invite a partner like a new member. It has handed over all that its former disk held, so nothing is lost."""
+        channel.forget_sequence()
+        self._peers.forget_sequence(channel.peer)
+        for replicas in list(self._replica_sets.shared_with(channel.peer.address)):
+            self._replica_sets.join(replicas, channel.peer.address)
 
     def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
         peer, sections = channel.peer, channel.take_in_flight(number)

@@ -22,10 +22,12 @@ class Absence:
     """What this node knows about its own absences."""
 
     def __init__(self) -> None:
+        self.ended_at = -math.inf  # the end of the last absence of any cause
         self.clock_stopped_s = 0.0  # the sum of all clock stops; it only grows
         self.clock_resumed_at = -math.inf  # the end of the last one
         self.bypassed_until = -math.inf  # until when peers may claim blocks without asking this node
         self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
+        self.broadcast_heard_at = -math.inf  # the last client message that was meant for the partners too
         self.forgotten_leases_until = -math.inf  # the end of the unreplicated leases on a lost disk
 
     def missed_since(self, at: float) -> float:

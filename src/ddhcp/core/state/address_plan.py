@@ -13,7 +13,7 @@ from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
 from ..host_table import is_edge
 from ..ipv6.binding import NOWHERE, Binding6
-from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
+from ..policy import INFINITE_LEASE_S, AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import FIRST_SLOT, Pool
 
 _HOST: Final = 32  # prefix length of a single address
@@ -73,7 +73,8 @@ class AddressPlan:
         self._firsts = [first for first, _, _ in self._segments]
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
-        self._longer = self._longer_leases()
+        self._longer = self._longer_leases(is_ipv6=False)
+        self._longer6 = self._longer_leases(is_ipv6=True) if self.slots is not None else {}
         self.digest = plan_digest(policy)
 
     def _encloses_prefix(self, network: Network) -> bool:
@@ -176,25 +177,25 @@ class AddressPlan:
         longest_s = max(
             profile.lease_time_s or default_s, profile.max_lease_s or self._policy.everyone.max_lease_s or 0
         )
-        return max(longest_s, self._longer.get(None, 0), self._longer.get(self.scopes[scope].network, 0))
+        longer = self._longer if scope < self.ipv4_scopes else self._longer6
+        return max(longest_s, longer.get(None, 0), longer.get(self.scopes[scope].network, 0))
 
-    def _longer_leases(self) -> dict[ScopeNumber | None, int]:
+    def _longer_leases(self, *, is_ipv6: bool) -> dict[ScopeNumber | None, int]:
         """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
-        groups = [(each.profile, each.subnets) for each in self._policy.classes]
-        groups += [(each.profile, each.subnets) for each in self._policy.hosts.special if self._may_be_dynamic(each)]
+        groups = [(each.profile, each.subnets, each.subnets6) for each in self._policy.classes]
+        groups += [
+            (x.profile, x.subnets, x.subnets6) for x in self._policy.hosts.special if _sets_dynamic_time(x, is_ipv6)
+        ]
         found: dict[ScopeNumber | None, int] = {}
-        for profile, networks in groups:
+        for profile, networks, networks6 in groups:
             # A network that is no subnet here may enclose several.
             scopes = [self.network_at(network.prefix) for network in networks]
-            is_exact = all(
+            is_exact = not (is_ipv6 and networks6) and all(
                 self.network_of(scope or HOME_SCOPE) == each for scope, each in zip(scopes, networks, strict=True)
             )
             for scope in scopes if scopes and is_exact else [None]:
                 found[scope] = max(found.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
         return found
-
-    def _may_be_dynamic(self, host: Reservation) -> bool:
-        return host.address is None or self.slots is not None
 
     def _count_sizes(self) -> list[int]:
         sizes = [0] * self.scope_count
@@ -309,6 +310,14 @@ class AddressPlan:
 
     def _is_edge(self, address: Address) -> bool:
         return self._skips_edges and is_edge(address) and address < FIRST_SLOT
+
+
+def _sets_dynamic_time(host: Reservation, is_ipv6: bool) -> bool:
+    """Return whether a host's lease time applies to dynamic addresses, and so to the waits for all of them."""
+    has_fixed = host.address is not None or host.address6 is not None or host.prefix6 is not None
+    if has_fixed and host.profile.lease_time_s == INFINITE_LEASE_S:
+        return False
+    return is_ipv6 or host.address is None
 
 
 def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:

@@ -86,8 +86,9 @@ class Context:
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
-    ``lease_time_s``: the current default lease time. ``policy_term_s``: the longest that the DHCP policy sets.
-    ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
+    ``lease_time_s``: the current default lease time.
+    ``longest_term_s``: the longest dynamic lease that may be running. ``longest_grant_s``: the same, with the reserved
+        addresses; ``longest_lease_s``: that time, capped to fit a claim.
     ``previous_claims_until``: when claims from before the last restart expire at the latest.
     ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
     """
@@ -110,7 +111,7 @@ class Context:
         self.stopping_since = math.inf
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
-        self.longest_term_s = self.policy_term_s = self.lease_time_s
+        self.longest_term_s = self.longest_grant_s = self.lease_time_s
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.started_at = 0.0
@@ -160,11 +161,6 @@ class Context:
     def stopping(self) -> bool:
         """Whether the node is shutting down."""
         return self.stopping_since < math.inf
-
-    @property
-    def configured_term_s(self) -> int:
-        """The longest lease that may be granted. Unlike longer ones from before an edit, it outlasts a restart."""
-        return max(self.lease_time_s, self.policy_term_s)
 
     @property
     def claim_lifetime_s(self) -> int:
@@ -225,11 +221,17 @@ class Context:
         """For how many seconds a replica set still lists a member that is down; longer than all failover waits."""
         return 4 * self.longest_term_s + 3600
 
-    def cover_lease(self, lease_s: float) -> None:
-        """Raise the longest known lease time to ``lease_s``, so that block claims cover it."""
-        if lease_s > self.longest_term_s:
-            self.longest_term_s = min(math.ceil(lease_s), NEVER)
+    def cover_lease(self, lease_s: float, *, is_dynamic: bool = True) -> None:
+        """Raise the longest known lease time, so that block claims cover it. Waits follow only dynamic leases."""
+        if lease_s > self.longest_grant_s:
+            self.longest_grant_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
+        if is_dynamic and lease_s > self.longest_term_s:
+            self.longest_term_s = min(math.ceil(lease_s), NEVER)
+
+    def has_clock_run_since(self, at: float) -> bool:
+        """Return whether neither a restart nor a suspension lies between an instant and now."""
+        return at > self.started_at and at >= self.absence.clock_resumed_at
 
     def count(self, name: str, amount: int = 1) -> None:
         """Add to a named statistics counter."""

@@ -1,16 +1,16 @@
-"""The waiting times of failover. They follow the lease time of the subnet concerned."""
+"""How long the leases of an address block can be. ``authority/waits.py`` derives the waits from that."""
 
 from __future__ import annotations
 
-import math
+from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, BlockIndex, NodeIdentity
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex
+from ..records import StoredLease
 from .blocks import DRIFT
 from .context import Context
 from .lease import Lease
 from .leases import LeaseTable
-from .replica_sets import ReplicaSet
 
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
 
@@ -32,6 +32,36 @@ class FailoverTimes:
     def __init__(self, context: Context, leases: LeaseTable) -> None:
         self._context = context
         self._leases = leases
+        self.terms: dict[Address, int] = {}  # the longest dynamic lease of each subnet; replaced when it changes
+        self._highest: dict[Address, int] = {}  # the same, with earlier configurations and the stored leases
+
+    def subnet_of(self, address: Address) -> Address:
+        """Return the key of an address in ``terms``."""
+        plan = self._leases.plan
+        return plan.network_of(plan.scope_at(address) or HOME_SCOPE).prefix
+
+    def follow_configuration(self) -> None:
+        """Note the lease times after a change of the subnets, classes, reservations or options."""
+        plan, default_s = self._leases.plan, self._default_s()
+        terms = {plan.network_of(scope).prefix: plan.longest_lease_s(scope, default_s) for scope in plan.scope_numbers}
+        if terms != self.terms:
+            self.terms = terms
+            self._allow_for(terms)
+
+    def restore(self, rows: Iterable[StoredLease]) -> dict[Address, int]:
+        """Allow for the stored dynamic leases, and return the longest of each subnet."""
+        found: dict[Address, int] = {}
+        for row in rows:
+            if row.term_s and self._leases.plan.is_dynamic(row.address):
+                subnet = self.subnet_of(row.address)
+                found[subnet] = max(found.get(subnet, 0), row.term_s)
+        self._allow_for(found)
+        return found
+
+    def _allow_for(self, terms: dict[Address, int]) -> None:
+        for subnet, term_s in terms.items():
+            self._highest[subnet] = max(self._highest.get(subnet, 0), term_s)
+            self._context.cover_lease(term_s)
 
     def _default_s(self) -> int:
         """Return the default lease time. Other nodes keep the configured one if option 51 lowers it here."""
@@ -51,29 +81,13 @@ class FailoverTimes:
         plan, default_s = self._leases.plan, self._default_s()
         return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (HOME_SCOPE,))
 
-    def takeover_at(self, replicas: ReplicaSet) -> float:
-        """Return when the last lease ends that lost members of a replica set can have granted unseen."""
-        if replicas.losses() > 1:
-            return self.lost_leases_end_at(replicas)
-        return replicas.lost_at + self.lead_s(replicas.index)
-
-    def lost_leases_end_at(self, replicas: ReplicaSet) -> float:
-        """Return when even a full-length lease from a lost member of a replica set has ended."""
-        return replicas.lost_at + with_margin_s(self.longest_s(replicas.index))
-
-    def recovered_at(self, replicas: ReplicaSet, node: NodeIdentity) -> float:
-        """Return when the last lease ends that a member granted before its loss and may have forgotten."""
-        member = replicas.members[node]
-        return (
-            -math.inf if member.lost_at is None or member.is_cleared else member.lost_at + self.lead_s(replicas.index)
-        )
-
-    def is_recovering(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> bool:
-        """Return whether :meth:`recovered_at` lies ahead; cheap enough for every request."""
-        lost_at = replicas.members[node].lost_at
-        is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
-        return is_recent and now < self.recovered_at(replicas, node)
+    def unknown_lease_s(self, index: BlockIndex) -> float:
+        """Return how long a full lease can last that a missing member has granted, under any configuration it has."""
+        plan, longest_s = self._leases.plan, self.longest_s(index)
+        for scope in plan.scopes_in(index):
+            longest_s = max(longest_s, self._highest.get(plan.network_of(scope).prefix, 0))
+        return with_margin_s(longest_s)
 
     def lead_s(self, index: BlockIndex) -> float:
         """Return how long a lease can last that no other replica set member has stored."""
-        return with_margin_s(min(self._context.config.lead_time_s, self.longest_s(index)))
+        return min(with_margin_s(self._context.config.lead_time_s), self.unknown_lease_s(index))

@@ -83,3 +83,13 @@ class Continuation:
     """Work that must not run inside the call that caused it. ``step`` is called with the time."""
 
     step: Callable[[float], None]
+
+
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
+class UnknownPartnerServes:
+    """A client has chosen another server's offer from the ranges of this node, which has lost its store."""
+
+
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
+class WaitEnded:
+    """This node no longer waits for its partners, and may claim blocks."""

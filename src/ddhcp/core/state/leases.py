@@ -192,6 +192,11 @@ class LeaseTable(FreeAddresses):
         block = self._blocks[index]
         return block.taken > block.offered
 
+    def has_ended(self, index: BlockIndex) -> bool:
+        """Return whether a stored block has addresses that are declined, or ended but not yet freed."""
+        block = self._blocks[index]
+        return block.taken > block.offered + block.leased
+
     def is_vacant(self, index: BlockIndex) -> bool:
         """Return whether all addresses of a stored block are free, and assignable by the same node."""
         return self.is_unused(index) and len(self.allocators(index)) == 1

@@ -83,6 +83,10 @@ class Peers:
         """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""
         peer.sequence = max(peer.sequence, sequence)
 
+    def forget_sequence(self, peer: Peer) -> None:
+        """Let a peer with a new store count its commits from the start."""
+        peer.sequence = 0
+
     def set_partner(self, peer: Peer, address: Address) -> None:
         """Make a peer a failover partner with that IPv4 address, or no partner (0)."""
         peer.partner_address = address

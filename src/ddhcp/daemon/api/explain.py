@@ -20,6 +20,7 @@ from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
 from .rows import address_text, block_row, holder_text, mac_text, node_text
+from .waits import describe_waits
 
 LeaseRow = Callable[[StoredLease], Mapping[str, object]]
 
@@ -78,6 +79,7 @@ _LENGTH_REASONS = {
     lease_time.CONFIGURED: "the configured lease time",
     lease_time.REQUESTED: "as the client requested, within the configured bounds",
     lease_time.RESERVATION_PENDING: "until the client's reserved address is available",
+    lease_time.NOT_RESERVED: "since the host's longer time is only for its reserved address",
     lease_time.PARTNER_LEASE_TIME: "since a partner does not have the longer lease time yet",
     lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
     lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",
@@ -122,6 +124,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     elif block is not None and block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
     because += _describe_subnet(node, address, now)
+    if (wait := inspect.wait_for(address, now)) is not None:
+        because.append(describe_waits([wait]))
     decisions = decisions_for_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,

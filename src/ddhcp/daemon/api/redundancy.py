@@ -15,6 +15,7 @@ from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from .health import Problem, finding, listed
 from .rows import address_text
+from .waits import wait_problems, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -58,6 +59,7 @@ def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdenti
         ],
         "recovering_s": math.ceil(view.recovering_s),
         "wait_s": math.ceil(wait_s(view)),
+        "waits": wait_rows(view),
         "lease_cap_s": view.lease_cap_s,
     }
 
@@ -160,20 +162,7 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         has_copies = len(missing) < len(view.peers)
         where = "on fewer servers than intended" if has_copies else "on this server only"
         yield finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
-    if view.takeover_s > 0:
-        needed = takeover_needs(view)
-        yield finding(
-            "takeover-pending",
-            f"The free addresses of a peer that is down become usable in {_time(view.takeover_s)}, when any lease that "
-            "it did not replicate has expired."
-            + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
-        )
-    if view.recovering_s > 0:
-        yield finding(
-            "recovering",
-            "This node may lack lease records: a server was declared down, or its store was lost or rolled back. It "
-            f"renews leases, and allocates from the affected blocks again in {_time(view.recovering_s)}.",
-        )
+    yield from wait_problems(view, takeover_needs(view))
     if view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
         yield finding(
@@ -194,12 +183,6 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
             subjects=map(label, cut_off),
         )
     silent = [peer for peer in unreachable if not peer.is_running]
-    if view.unconfirmed_s > 0:
-        yield finding(
-            "unconfirmed",
-            "This node is back from an absence in which a partner may have taken over. It renews leases, and serves "
-            f"new clients when it hears its partners, or in {_time(view.unconfirmed_s)}.",
-        )
     if silent:
         first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
         yield finding(

@@ -18,6 +18,7 @@ from .arguments import Arguments, RequestError
 from .health import MAX_NAMED
 from .redundancy import label, labels, takeover_needs, wait_s
 from .rows import address_text
+from .waits import takeover_text, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -38,6 +39,8 @@ def declare_peer_down(
         "already_down": peer.state == "down",
         "lead_time_s": node.config.lead_time_s,
         "wait_s": math.ceil(wait_s(view)),
+        "waits": wait_rows(view),
+        "takeover": takeover_text(view),
         "needs": takeover_needs(view),
     }
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from ...console.errors import StartError
+from ...store.database import config_path
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
 
 MAX_APPENDED: Final = 1024  # records after the snapshot; more would slow the start, so a new snapshot is written
@@ -25,7 +26,7 @@ class ConfigFile:
     """The shared configuration file ``STORE.config``. With ``store`` None, nothing is persisted."""
 
     def __init__(self, store: Path | None) -> None:
-        self._path = store and store.with_name(f"{store.name}.config")
+        self._path = store and config_path(store)
         self.set_aside: Path | None = None  # where a corrupt file was moved
         self._saved: RecordMap | None = None  # None: the file may differ, or end in a part of a section
         self._size = 0  # of the file, as saved

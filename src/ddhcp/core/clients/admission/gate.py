@@ -78,6 +78,7 @@ class Admission(Component):
         return exchange
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
+        self._context.absence.broadcast_heard_at = now
         arrivals, plan = self._decisions.arrivals, self._leases.plan
         if not request.giaddr:
             arrivals.on_link(link.name).note(now)
@@ -110,6 +111,7 @@ class Admission(Component):
         if not self._policies.names_other_server(request, exchange.policy):
             return True
         self._load_balancer.on_server_selected(exchange, request.server_identifier or 0)
+        self._load_balancer.note_served_elsewhere(request.requested_address or NO_ADDRESS, now)
         self._context.count("dhcp.other_server_chosen")
         self._decisions.note(
             exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or NO_ADDRESS

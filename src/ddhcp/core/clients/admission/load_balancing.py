@@ -19,13 +19,14 @@ from ....dhcp import constants as c
 from ....primitives.digests import blake2b
 from ....primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ....swarm import ServedLink
+from ...authority.standing import Standing
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
 from ...identity.peer import Peer
 from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
-from ...state.internal_events import OtherServerChosen
+from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
 
@@ -78,8 +79,9 @@ class _DeferredMessage:
 class LoadBalancer(Component):
     """Tracks the other servers on the client links, and defers the DISCOVERs that they should answer."""
 
-    def __init__(self, state: State, address_space: AddressSpace, policies: PolicyResolver) -> None:
+    def __init__(self, state: State, standing: Standing, address_space: AddressSpace, policies: PolicyResolver) -> None:
         super().__init__(state)
+        self._standing = standing
         self._address_space = address_space
         self._policies = policies
         self._known: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
@@ -142,7 +144,8 @@ class LoadBalancer(Component):
 
     def defer(self, exchange: Exchange4, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        if not self._known:
+        has_forgotten = self._standing.has_forgotten(now)
+        if not self._known and not has_forgotten:
             return False
         key = self._key(exchange)
         waiting = self._deferred.get(key)
@@ -150,6 +153,8 @@ class LoadBalancer(Component):
             waiting.exchange = exchange
             return True
         misses = self._first_behind_relay(exchange, now) if exchange.request.giaddr else self._first(exchange, now)
+        if misses is None and has_forgotten:  # an unknown partner shows itself only by serving
+            misses = _Misses()
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
         self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, misses)
@@ -195,6 +200,8 @@ class LoadBalancer(Component):
 
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether no running partner that serves the subnet of ``address`` outranks this node for a client."""
+        if self._standing.has_forgotten(now):
+            return False
         return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
 
     def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
@@ -226,6 +233,11 @@ class LoadBalancer(Component):
             address = exchange.request.requested_address or NO_ADDRESS
             chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
             self._context.internal_events.append(chosen)
+
+    def note_served_elsewhere(self, address: Address, now: float) -> None:
+        """Note that a client of either family has accepted another server's offer of an address."""
+        if self._standing.has_forgotten(now) and self._leases.plan.is_dynamic(address):
+            self._context.internal_events.append(UnknownPartnerServes())
 
     def take_due(self, now: float) -> list[Exchange4]:
         """Remove and return the deferred DISCOVERs whose delay is over."""

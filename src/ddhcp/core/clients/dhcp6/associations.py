@@ -45,6 +45,8 @@ from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
+MAX_REFUSING: Final = 16384  # IAs that have yet to confirm a refusal; the oldest one's leases are left to expire
+MAX_REFUSED: Final = 4  # slots of each
 _XID_BITS: Final = 24
 _COPIES: Final = 2  # of one transmission, as through two relay agents
 
@@ -132,6 +134,7 @@ class Associations(Component):
         self._pools = pools
         self.holders = holders
         self._prefixes = prefixes
+        self._refused: OrderedDict[bytes, tuple[Address, ...]] = OrderedDict()  # by IA: slots that it may still use
         self._clones = Clones(state)
         self.transactions = transactions
         transactions.on_reply = self._on_reply
@@ -167,6 +170,8 @@ class Associations(Component):
     def begin(self, transaction: Transaction, association: Association, now: float) -> None:
         """Start to decide an IA of a Solicit, Request, Renew or Rebind."""
         kind = transaction.request.kind
+        if self._refused:
+            self._release_dropped(transaction, association, now)
         if kind in (c.RENEW, c.REBIND) and not association.part and self._context.config.policy.followed6:
             self._name_retired(association, now)
         named = _named(association.ia)
@@ -188,6 +193,13 @@ class Associations(Component):
         else:
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
+    def _release_dropped(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Release what an IA was refused and no longer names. Only that shows that the refusal has arrived."""
+        named = [slot_of(each.address, each.length) for ia in transaction.request.ias for each in _named(ia)]
+        for slot in self._refused.pop(association.identity, ()):
+            if slot not in named and self._holds(association, slot):
+                self._termination.release(slot, now)
+
     def _name_retired(self, association: Association, now: float) -> None:
         """Count an IA's lease in a retired prefix as named, so that it is withdrawn.
 
@@ -197,10 +209,10 @@ class Associations(Component):
         lease = self._leases.in_scope(HOME_SCOPE, association.identity, association.chaddr)  # it is in no pool
         if lease is not None and lease.state is LEASED and now < lease.renewed_at + lease.term_s:
             address = lease.binding6.address
-            number = self._slots.subnet_at(address)
-            is_retired = number is not None and self._slots.subnets[number].is_retired
+            subnet = self._slots.source_of(address)
+            is_retired = subnet is not None and subnet.is_retired
             if is_retired and all(each.address != address for each in association.ia.leases):
-                association.ia.leases.append(IaLease(address, BITS))
+                association.ia.leases.append(IaLease(address, lease.binding6.length))
 
     def are_on_link(self, transaction: Transaction, leases: list[IaLease], now: float) -> bool:
         """Return whether all addresses are in the subnets of the client's link.
@@ -282,7 +294,7 @@ class Associations(Component):
         if self._leases.has_block(self._context.pool.index_of(slot)):
             # Not at the Reply: a partner may answer the same Solicit meanwhile, and each would end the other's lease.
             other = self._leases.other_binding(slot, association.identity)
-            association.former = other.address if other is not None and other.state in HELD else NO_ADDRESS
+            association.former = other.address if other is not None and other.state is LEASED else NO_ADDRESS
         if is_selecting:
             exchange.is_selecting, exchange.requested = True, slot
         else:
@@ -316,6 +328,7 @@ class Associations(Component):
         lease = self._leases.at(slot_of(named.address, named.length))
         is_held = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
         if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
+            association.loses_lease |= is_held
             return IaLease(named.address, named.length)
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
 
@@ -351,6 +364,8 @@ class Associations(Component):
                 lease = self._leases.at(slot)
                 if lease is not None and not valid_s and slot != association.slot and self._holds(association, slot):
                     self._termination.withdraw(lease)
+                    earlier = self._refused.get(association.identity, ())
+                    remember(self._refused, association.identity, (slot, *earlier[: MAX_REFUSED - 1]), MAX_REFUSING)
 
     # --- the pipeline's answers; further steps wait until it has returned ----------------------------
 

@@ -11,6 +11,7 @@ from ...ipv6.prefix import lease_text
 from ...ipv6.slots import slot_of
 from ...state.component import Component, State
 from ...state.limits import RateLimiter
+from ..admission.load_balancing import LoadBalancer
 from .transaction import Transaction
 
 REPORT_EVERY_S: Final = 3600.0  # for one server
@@ -20,14 +21,17 @@ REPORTS_AT_ONCE: Final = 8  # for all together, since any host can invent server
 class OtherServers(Component):
     """Tells a peer from a foreign server by what it has advertised."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, load_balancer: LoadBalancer) -> None:
         super().__init__(state)
+        self._load_balancer = load_balancer
         self._reports = RateLimiter(1 / REPORT_EVERY_S, 1, 1 / 60, REPORTS_AT_ONCE)
 
     def on_chosen(self, transaction: Transaction, now: float) -> None:
         """Look at a Request that names another server."""
         request = transaction.request
         named = [each for ia in request.ias for each in ia.leases if each.address and each.length]
+        if named:
+            self._load_balancer.note_served_elsewhere(slot_of(named[0].address, named[0].length), now)
         is_foreign = bool(named) and not any(self._may_be_from_peer(each, now) for each in named)
         if is_foreign and self._reports.allows(request.server_id, now):
             self._context.log(

@@ -30,6 +30,8 @@ class Retries:
         t1_s, longest_s = usual_s, max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
         for each in transaction.associations:
             key = each.identity, each.group
+            if each.loses_lease:  # the next Renew confirms the refusal, which frees that address for other clients
+                t1_s = min(t1_s, WITHDRAWN_RETRY_S)
             if each.slot:
                 self._since.pop(key, None)
             elif each.pool:

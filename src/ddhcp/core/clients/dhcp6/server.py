@@ -58,7 +58,7 @@ class Server6(Component):
         self.associations = associations
         self._transactions = associations.transactions
         self.former_prefixes = former_prefixes
-        self._other_servers = OtherServers(state)
+        self._other_servers = OtherServers(state, load_balancer)
         self.registrations = Registrations(state)
         self._schedule = Schedule(
             lambda: True, self._transactions, associations.forwarded_grants, former_prefixes, self.registrations

@@ -25,7 +25,7 @@ class Association:
 
     __slots__ = (
         "attempts", "chaddr", "decided_at", "former", "group", "ia", "identity", "is_disputed", "is_done",
-        "is_granted", "is_waiting", "lease_s", "part", "pool", "slot", "status", "withdrawn",
+        "is_granted", "is_waiting", "lease_s", "loses_lease", "part", "pool", "slot", "status", "withdrawn",
     )  # fmt: skip
 
     def __init__(self, ia: Ia, duid: bytes, group: int, part: int = 0) -> None:
@@ -35,6 +35,7 @@ class Association:
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
         self.chaddr = ia_chaddr(self.identity)
         self.slot = self.former = NO_ADDRESS
+        self.loses_lease = False  # the reply withdraws a running lease
         self.pool = self.lease_s = self.attempts = 0
         self.decided_at = math.inf
         self.withdrawn: list[IaLease] = []

@@ -9,6 +9,7 @@ from typing import Final
 
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
+from ...authority.waits import Waits
 from ...state.component import Component, State
 from ...state.timers import Timers
 from ..allocation.wait_queue import WAIT_LIFETIME_S
@@ -31,8 +32,9 @@ def unavailable(association: Association) -> int:
 class Transactions(Component):
     """Holds the messages with undecided IAs. Where DHCPv4 is silent for lack of addresses, DHCPv6 says so."""
 
-    def __init__(self, state: State, policies: Policies6, replies: Replies6) -> None:
+    def __init__(self, state: State, waits: Waits, policies: Policies6, replies: Replies6) -> None:
         super().__init__(state)
+        self._waits = waits
         self._policies = policies
         self._replies = replies
         self.on_reply: Callable[[Transaction, float], None] = lambda transaction, now: None
@@ -110,6 +112,10 @@ class Transactions(Component):
     def _review(self, transaction: Transaction, now: float) -> None:
         age_s = now - transaction.began_at
         is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
+        if not is_renewal and any(each.is_waiting for each in transaction.associations) and self._waits.is_brief(now):
+            # A client that is told of a lack of addresses may not ask again for an hour (RFC 8415 7.6).
+            self._reviews.set(transaction.key, now + PATIENCE_S)
+            return
         reply_at = min([each.decided_at for each in transaction.associations], default=math.inf) + PATIENCE_S
         for each in transaction.associations:
             is_full = ScopeNumber(self._leases.plan.ipv4_scopes + each.pool) in self._demand.full

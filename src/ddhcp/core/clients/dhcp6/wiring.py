@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ...authority.authority import Authority
+from ...authority.waits import Waits
 from ...bindings.address_space import AddressSpace
 from ...bindings.granting import Granting
 from ...bindings.termination import Termination
@@ -29,7 +30,7 @@ from .transactions import Transactions
 def make_server(
     state: State, subnet_exchange: SubnetExchange, authority: Authority, address_space: AddressSpace,
     load_balancer: LoadBalancer, admission: Admission, discovers: DiscoverHandler, requests: RequestHandler,
-    release_decline: ReleaseDeclineHandler, granting: Granting, termination: Termination,
+    release_decline: ReleaseDeclineHandler, granting: Granting, termination: Termination, waits: Waits,
 ) -> Server6:  # fmt: skip
     """Build the DHCPv6 components of a node."""
     policies = Policies6(state)
@@ -37,8 +38,8 @@ def make_server(
     replies = Replies6(state, policies, prefixes)
     associations = Associations(
         state, authority, granting, termination, admission, discovers, requests, release_decline, policies,
-        PoolChoice(state, subnet_exchange), Transactions(state, policies, replies), ForwardedGrants(state, granting),
-        Holders(state), prefixes,
+        PoolChoice(state, subnet_exchange), Transactions(state, waits, policies, replies),
+        ForwardedGrants(state, granting), Holders(state), prefixes,
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
     return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes, prefixes)

@@ -102,8 +102,7 @@ class PolicyResolver(Component):
         longest_s = self._context.config.lease_time_s
         for profile in self._profiles():
             longest_s = max(longest_s, profile.lease_time_s or 0, profile.max_lease_s or 0)
-        self._context.policy_term_s = longest_s
-        self._context.cover_lease(longest_s)
+        self._context.cover_lease(longest_s, is_dynamic=False)
 
     def replan(self) -> None:
         """Apply a changed address plan. Call :meth:`refresh` afterwards."""

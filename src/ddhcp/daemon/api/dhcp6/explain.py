@@ -23,6 +23,7 @@ from ..arguments import Answer, RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
 from ..health import listed
 from ..rows import mac_text, node_text
+from ..waits import describe_waits
 
 Row = dict[str, Any]
 
@@ -77,6 +78,8 @@ class Explainer:
             return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
+        if (wait := node.inspect.wait_for(slot, now)) is not None:
+            because.append(describe_waits([wait]))
         because += self._management(slot, now, is_bound=lease is not None)
         decisions = [
             self._row(client, decision, now)

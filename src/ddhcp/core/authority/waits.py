@@ -1,0 +1,212 @@
+"""How long this node withholds addresses on which leases may run that it does not know, and why.
+
+Each wait is computed here and nowhere else. The rules that act on a wait and the views that show it read one value.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ..identity.peer import Peer
+from ..records import StoredMember
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.lease import Lease
+from ..state.replica_sets import ReplicaSet
+from .partners import Partners
+from .standing import ALONE, WAITING, Standing
+
+SYNCHRONISES_WITHIN_S: Final = 15.0  # after an absence; by then a member has answered, or is unreachable
+
+# The addresses that a wait withholds.
+ALL_FREE: Final = "free"
+PARTNERS_FREE: Final = "partners-free"
+OWN_FREE: Final = "own-free"
+ENDED: Final = "ended"
+
+
+class Reason:
+    """One row of the table of waits. ``needless_if``: what an operator must know to end the wait with ``end-wait``."""
+
+    __slots__ = ("addresses", "because", "lasts", "name", "needless_if")
+
+    def __init__(self, name: str, addresses: str, because: str, lasts: str, needless_if: str = "") -> None:
+        self.name = name
+        self.addresses = addresses
+        self.because = because
+        self.lasts = lasts
+        self.needless_if = needless_if
+
+
+PARTNER_BOOT: Final = Reason(
+    "partner-boot", ALL_FREE, "this server is back from an absence in which a partner may have taken over", "110 s"
+)
+FORGOTTEN: Final = Reason(
+    "forgotten",
+    ALL_FREE,
+    "this server has started with a damaged or empty store, and a partner may have leases",
+    "110 s after the last sign of that partner",
+    "no other server has leased addresses from these ranges",
+)
+UNREPLICATED: Final = Reason(
+    "unreplicated", PARTNERS_FREE, "that server may have granted short leases without replicating them", "the lead time"
+)
+SERVED_ALONE: Final = Reason(
+    "served-alone",
+    PARTNERS_FREE,
+    "that server may have served alone while this one was off or cut off",
+    "a lease time",
+    "that server has answered no client since the two were last in contact, as when both lost power together",
+)
+TWO_LOSSES: Final = Reason(
+    "two-losses",
+    PARTNERS_FREE,
+    "two servers were lost, and a lease may have been on those two only",
+    "a lease time",
+    "this server lists every device that has a lease",
+)
+LOST_STORE: Final = Reason(
+    "lost-store",
+    OWN_FREE,
+    "this server's store was lost or rolled back, with leases that it had not replicated",
+    "the lead time",
+)
+NO_FULL_COPY: Final = Reason(
+    "no-full-copy",
+    OWN_FREE,
+    "this server has lost or missed leases, and no running server is sure to have them all",
+    "a lease time",
+    "this server lists every device that has a lease",
+)
+RENEWALS: Final = Reason(
+    "renewals",
+    ENDED,
+    "a server that is down or has lost its store may have renewed them",
+    "a lease time",
+    "that server has answered no client since the two were last in contact",
+)
+REASONS: Final = {
+    each.name: each
+    for each in [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, TWO_LOSSES, LOST_STORE, NO_FULL_COPY, RENEWALS]
+}
+
+
+class Wait:
+    """A reason to withhold addresses, and its end. That is in the past if there is no wait."""
+
+    __slots__ = ("ends_at", "reason")
+
+    def __init__(self, reason: Reason, ends_at: float) -> None:
+        self.reason = reason
+        self.ends_at = ends_at
+
+    def or_longer(self, other: Wait) -> Wait:
+        """Return the one of two waits for the same addresses that ends last."""
+        return other if other.ends_at > self.ends_at else self
+
+
+class Waits(Component):
+    """Computes the waits. Each follows the lease times of its own block. Changes nothing."""
+
+    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
+        super().__init__(state)
+        self._standing = standing
+        self._partners = partners
+
+    # --- all free addresses -------------------------------------------------------------------------
+
+    def for_partners(self, now: float) -> Wait:
+        """Return the wait for partners to boot or to answer (rule 11)."""
+        standing = self._standing
+        ends_at = standing.ends_at if standing.state is WAITING else -math.inf
+        return Wait(FORGOTTEN if standing.has_forgotten(now) else PARTNER_BOOT, ends_at)
+
+    def is_brief(self, now: float) -> bool:
+        """Return whether free addresses may be withheld for a moment only, so that clients should just ask again."""
+        if self._standing.state is WAITING:
+            return True
+        is_recent = now < self._context.absence.ended_at + SYNCHRONISES_WITHIN_S
+        return is_recent and any(replicas.syncing_since is not None for replicas in self._replica_sets.all())
+
+    # --- the free addresses of a node that is down --------------------------------------------------
+
+    def for_share(self, peer: Peer, index: BlockIndex) -> Wait:
+        """Return the wait for a block that a peer may have claimed unheard; endless unless that peer is down."""
+        if not peer.is_down:
+            return Wait(UNREPLICATED, math.inf)
+        ends_at = min(peer.gone_at, peer.served_until + self._times.unknown_lease_s(index))
+        if peer.protected_until >= peer.gone_at:
+            return Wait(SERVED_ALONE, ends_at)
+        return Wait(
+            TWO_LOSSES if ends_at > peer.served_until + self._times.lead_s(index) + 1 else UNREPLICATED, ends_at
+        )
+
+    def for_confirmation(self, index: BlockIndex) -> Wait:
+        """Return the wait until no partner can have leases in a block that this node missed in its absence."""
+        state = self._standing.state
+        wait = Wait(SERVED_ALONE, -math.inf if state.is_confirmed or state is ALONE else math.inf)
+        if state is ALONE:
+            for peer in self._peers.partners.values():
+                wait = wait.or_longer(self.for_share(peer, index))
+        return wait
+
+    def for_takeover(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait for the free addresses of a block's former members (rule 6)."""
+        if replicas.losses() > 1:
+            wait = Wait(TWO_LOSSES, self.for_full_copy(replicas).ends_at)
+        else:
+            wait = Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
+        return wait.or_longer(self._for_service_alone(replicas))
+
+    def _for_service_alone(self, replicas: ReplicaSet) -> Wait:
+        ends_at = -math.inf
+        for peer in self._peers.partners.values():
+            if not replicas.has_live(peer.address):
+                in_block = peer.served_until + self._times.unknown_lease_s(replicas.index)
+                ends_at = max(ends_at, min(peer.protected_until, in_block))
+        return Wait(SERVED_ALONE, ends_at)
+
+    # --- the free addresses of a member that has lost records ---------------------------------------
+
+    def for_recovery(self, replicas: ReplicaSet, node: NodeIdentity) -> Wait:
+        """Return the wait for the leases that a member granted before its loss, and may have forgotten (rule 7)."""
+        member = replicas.members[node]
+        if member.lost_at is None or member.is_cleared:
+            return Wait(LOST_STORE, -math.inf)
+        return Wait(LOST_STORE, member.lost_at + self._times.lead_s(replicas.index))
+
+    def is_recovering(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> bool:
+        """Return whether the wait of :meth:`for_recovery` runs; cheap enough for every request."""
+        lost_at = replicas.members[node].lost_at
+        is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
+        return is_recent and now < self.for_recovery(replicas, node).ends_at
+
+    def for_full_copy(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait until even a full-length lease from a lost member has ended."""
+        return Wait(NO_FULL_COPY, replicas.lost_at + self._times.unknown_lease_s(replicas.index))
+
+    # --- the address of an ended binding ------------------------------------------------------------
+
+    def for_binding(self, lease: Lease, replicas: ReplicaSet) -> Wait:
+        """Return the wait for what a member granted before it went down or lost its disk (rule 5)."""
+        is_later = lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
+        is_later = is_later and not self._partners.has_deaf_partner
+        if is_later or not any(self._may_have_granted(each, lease, replicas) for each in replicas.members.values()):
+            return Wait(RENEWALS, -math.inf)
+        lease_s = with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
+        return Wait(RENEWALS, max(replicas.lost_at + lease_s, self._for_service_alone(replicas).ends_at))
+
+    def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
+        """Return whether a member is lost and can have granted a binding, after its release if there is one."""
+        if member.lost_at is None or member.is_cleared:
+            return False
+        peer, ending = self._peers.get(member.node), lease.ending
+        if peer is not None and self._partners.cannot_have(peer, lease, replicas):
+            return False
+        if not ending.is_early or not self._context.has_clock_run_since(ending.released_at):
+            return True
+        was_silent = peer is not None and self._partners.counts_as_off_since(peer, ending.released_at)
+        return ending.released_at <= member.lost_at and not was_silent

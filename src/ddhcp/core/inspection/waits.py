@@ -1,0 +1,92 @@
+"""Read-only queries about the waits that withhold addresses."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
+from ..authority.waits import UNREPLICATED, Wait
+from ..state.component import Component
+from ..state.lease import KEPT, SELF, Lease
+from ..state.replica_sets import NOBODY, ReplicaSet
+from ..views import WaitView
+from ..wiring import Components
+
+
+class WaitInspection(Component):
+    """Finds the waits that apply to any address."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._waits = components.waits
+        self._standing = components.standing
+
+    def all(self, now: float) -> tuple[WaitView, ...]:
+        """Return the running waits, one for subnets with the same reason and end. Takes time for each stored block."""
+        longest: dict[tuple[str, ScopeNumber], float] = {}
+        for index, wait in self._by_block(now):
+            for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
+                key = wait.reason.name, scope
+                longest[key] = max(longest.get(key, now), wait.ends_at)
+        groups: dict[tuple[str, float], set[str]] = {}
+        for (reason, scope), ends_at in longest.items():
+            groups.setdefault((reason, ends_at), set()).add(self._subnet(scope))
+        views = [WaitView(reason, tuple(sorted(subnets)), at - now) for (reason, at), subnets in groups.items()]
+        if (wait := self._waits.for_partners(now)).ends_at > now:
+            views.append(WaitView(wait.reason.name, (), wait.ends_at - now))
+        return tuple(sorted(views, key=lambda view: -view.ends_s))
+
+    def at(self, address: Address, now: float) -> WaitView | None:
+        """Return the wait that keeps new clients from an address, if there is one."""
+        index, lease = self._context.pool.index_of(address), self._leases.binding(address)
+        replicas, wait = self._replica_sets.get(index), self._waits.for_partners(now)
+        if not self._leases.plan.is_dynamic(address) or (lease is not None and not _is_over(lease, now)):
+            return None
+        if replicas is None:
+            wait = wait.or_longer(self._for_unclaimed(index))
+        elif lease is not None:
+            wait = wait.or_longer(self._waits.for_binding(lease, replicas))
+        elif self._leases.allocator(address) == SELF:
+            wait = wait.or_longer(self._for_own(replicas))
+        elif not replicas.has_live(self._leases.allocator(address)):
+            wait = wait.or_longer(self._waits.for_takeover(replicas))
+        subnet = self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
+        return WaitView(wait.reason.name, (subnet,), wait.ends_at - now) if wait.ends_at > now else None
+
+    def _by_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
+        leases, plan = self._leases, self._leases.plan
+        for replicas in self._replica_sets.all():
+            index = replicas.index
+            yield index, self._for_own(replicas)
+            if any(not replicas.has_live(x) and x != NOBODY and leases.unbound_at(index, x) for x in replicas.members):
+                yield index, self._waits.for_takeover(replicas)
+            for lease in leases.in_block(index) if replicas.lost_at > -math.inf and leases.has_ended(index) else ():
+                if _is_over(lease, now) and plan.is_dynamic(lease.address):
+                    yield index, self._waits.for_binding(lease, replicas)
+        if not self._standing.state.is_confirmed:
+            for scope in plan.scope_numbers:
+                for blocks in plan.blocks_of(scope)[:1]:
+                    yield BlockIndex(blocks.start), self._for_unclaimed(BlockIndex(blocks.start))
+
+    def _for_own(self, replicas: ReplicaSet) -> Wait:
+        wait = self._waits.for_recovery(replicas, SELF)
+        lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
+        return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait
+
+    def _for_unclaimed(self, index: BlockIndex) -> Wait:
+        wait = Wait(UNREPLICATED, -math.inf)
+        for peer in self._peers.partners.values():
+            if peer.is_down:
+                wait = wait.or_longer(self._waits.for_share(peer, index))
+        return wait
+
+    def _subnet(self, scope: ScopeNumber) -> str:
+        plan = self._leases.plan
+        if plan.slots is None or scope < plan.ipv4_scopes:
+            return str(plan.network_of(scope))
+        return str(plan.slots.subnets[plan.slots.pools[scope - plan.ipv4_scopes].subnet].network)
+
+
+def _is_over(lease: Lease, now: float) -> bool:
+    return lease.state is KEPT and (lease.ending.is_early or lease.expires_at <= now)

@@ -1,0 +1,74 @@
+"""Say in words which addresses a wait withholds, why, for how long, and when the operator may end it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from ...console.durations import duration, is_endless
+from ...core.authority.waits import ALL_FREE, ENDED, OWN_FREE, PARTNERS_FREE, REASONS
+from ...core.views import RedundancyView, WaitView
+from .health import Problem, finding, listed
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+END_WAIT = "ddhcpctl end-wait"
+MAX_DESCRIBED = 3  # waits in one warning; the status's JSON has all
+SUBJECTS = {
+    ALL_FREE: "All free addresses",
+    PARTNERS_FREE: "The free addresses of a server that is down",
+    OWN_FREE: "This server's free addresses",
+    ENDED: "Expired and released addresses",
+}
+
+
+def _time(wait: WaitView) -> str:
+    return "without an end" if is_endless(wait.ends_s) else f"for another {duration(math.ceil(wait.ends_s))}"
+
+
+def describe_waits(waits: list[WaitView]) -> str:
+    """Describe waits for the same kind of addresses, with the reason of the first."""
+    reason = REASONS[waits[0].reason]
+    spans = [f"{_time(x)} in {listed(list(x.subnets))}" if x.subnets else _time(x) for x in waits[:MAX_DESCRIBED]]
+    text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans)}: {reason.because}."
+    return f"{text} If {reason.needless_if}, `{END_WAIT}` frees them now." if reason.needless_if else text
+
+
+def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
+    """Return the running waits as the status and ``peer-down`` list them."""
+    return [
+        {
+            "reason": wait.reason,
+            "addresses": REASONS[wait.reason].addresses,
+            "subnets": list(wait.subnets),
+            "ends_s": math.ceil(wait.ends_s),
+            "command": END_WAIT if REASONS[wait.reason].needless_if else None,
+            "text": describe_waits([wait]),
+        }
+        for wait in view.waits
+    ]
+
+
+def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
+    return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
+
+
+def takeover_text(view: RedundancyView) -> str | None:
+    """Describe the waits for the addresses of the servers that are down, if there are any."""
+    waits = _for(view, PARTNERS_FREE) or _for(view, ENDED)
+    return describe_waits(waits) if waits else None
+
+
+def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
+    """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
+    if waits := _for(view, ALL_FREE):
+        yield finding("unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.")
+    has_missing = view.takeover_s > 0 or any(peer.state != "up" for peer in view.peers)
+    if has_missing and (text := takeover_text(view)):
+        yield finding(
+            "takeover-pending", text + (f" That also needs {listed(needed)} back or declared down." if needed else "")
+        )
+    if waits := _for(view, OWN_FREE):
+        yield finding("recovering", f"{describe_waits(waits)} Known leases are renewed.")

@@ -1,0 +1,157 @@
+"""A server that has forgotten holds back, and no wait is longer than the leases of its addresses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Profile, Reservation
+from ddhcp.dhcp import constants as c
+from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
+
+ENDLESS = Policy(
+    reservations=(Reservation((mac(900),), address=0x0A0000FE, profile=Profile(lease_time_s=INFINITE_LEASE_S)),)
+)
+
+
+class FaultyLan(VirtualLan):
+    """``damaged``: the servers whose next start finds a corrupt store. ``deaf``: those that get no partner's frame."""
+
+    damaged = deaf = frozenset()
+
+    def feed(self, number, event):
+        if isinstance(event, e.Start) and number in self.damaged:
+            event, self.damaged = replace(event, is_damaged=True), self.damaged - {number}
+        return super().feed(number, event)
+
+    def _on_beacon(self, effect):
+        lacks_arp = effect.source - FIRST_SERVER in self.deaf and effect.mac is None
+        if not lacks_arp and effect.address - FIRST_SERVER not in self.deaf:
+            super()._on_beacon(effect)
+
+    def deafen(self, number):
+        self.deaf, self.cut = {number}, lambda sender, receiver: True
+
+    def start_empty(self, number, *, is_damaged=False):
+        self.disks[number] = type(self.disks[number])()
+        self.damaged = {number} if is_damaged else set()
+        self.start(number)
+
+    def waits(self, number):
+        return {each.reason: each.ends_s for each in self.nodes[number].inspect.redundancy(self.now).waits}
+
+
+def after_a_power_cut(off_s, **settings):
+    lan = FaultyLan(**settings)
+    clients = lan.arrive(20)
+    lan.run_for(30)
+    lan.stopped.update((0, 1))
+    lan.run_for(off_s)
+    return lan, clients
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_server_with_a_corrupt_store_neither_allocates_nor_refuses_until_its_partner_has_booted(restarts):
+    lan, clients = after_a_power_cut(10)
+    lan.start_empty(0, is_damaged=True)
+    if restarts:
+        lan.start(0)
+    assert list(lan.waits(0)) == ["forgotten"]
+    assert lan.arrive(1) == []
+    assert lan.exchange(c.REQUEST, clients[0], options=[(50, lan.held[clients[0]])]) is None
+    lan.start(1)
+    assert lan.reboot(clients) == {LEASE_S}
+    assert len(lan.arrive(20)) == 20
+    assert "forgotten" not in lan.waits(0)
+
+
+@pytest.mark.parametrize("quiet_s", [0, 1000])
+@pytest.mark.parametrize("evidence", ["damage", "named peer", "beacon"])
+def test_a_server_that_has_forgotten_leaves_new_clients_to_a_partner_for_as_long_as_that_serves(evidence, quiet_s):
+    lan = FaultyLan(heartbeat_s=2)
+    lan.arrive(60)
+    lan.partition(splits_lan=evidence != "beacon")
+    lan.kill(0)
+    lan.start_empty(0, is_damaged=evidence == "damage")
+    if evidence == "named peer":
+        lan.feed(0, e.PeersNamed((bytes(10) + b"\xff\xff\x0a\2\0\2",)))
+    lan.run_for(quiet_s)
+    for _ in range(10):
+        assert lan.arrive(1)
+        lan.run_for(60)
+    assert not [lease for lease in lan.nodes[0].leases() if lease.state == "leased"]
+
+
+@pytest.mark.parametrize("end", [lambda lan: lan.run_for(110), lambda lan: lan.feed(0, e.EndWaits())])
+def test_a_first_server_serves_although_its_named_partner_is_not_installed(end):
+    lan = FaultyLan(1)
+    lan.feed(0, e.PeersNamed((bytes(10) + b"\xff\xff\x0a\2\0\2",)))
+    end(lan)
+    assert len(lan.arrive(5)) == 5
+    lan.start(0)
+    assert len(lan.arrive(5)) == 5
+
+
+def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_has_declared_it_down():
+    lan = FaultyLan(peer_down_after_s=300)
+    clients = lan.arrive(10, at=0)
+    lan.deafen(1)
+    lan.run_for(1000)
+    assert lan.renew_by_unicast(clients, at=0) == {0}, "the partner would not learn of these renewals"
+    assert lan.renew(clients) == {LEASE_S}
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - len(clients)
+
+
+def test_a_partner_that_hears_no_client_either_does_not_silence_the_server_that_does():
+    lan = FaultyLan(peer_down_after_s=1200)
+    clients = lan.arrive(10, at=0)
+    lan.deafen(1)
+    for _ in range(10):
+        lan.run_for(300)
+        assert lan.renew(clients, at=0) == {LEASE_S}
+    assert len(lan.arrive(RANGE_SIZE, at=0)) == RANGE_SIZE - len(clients)
+
+
+def test_an_infinite_reservation_prolongs_no_wait():
+    lan, _ = after_a_power_cut(1000, policy=ENDLESS)
+    lan.start(0)
+    assert lan.boot(900) == INFINITE_LEASE_S
+    lan.declare_down(1, at=0)
+    assert LEASE_S < lan.waits(0)["served-alone"] < 1.1 * LEASE_S
+    lan.run_for(1.1 * LEASE_S)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 1
+
+
+def test_a_host_whose_infinite_reservation_is_in_use_gets_an_ordinary_lease():
+    lan = FaultyLan(policy=ENDLESS)
+    lan.boot(900)
+    lan.exchange(c.DECLINE, 900, options=[(50, lan.held[900])])
+    lan.release(lan.held[900])
+    assert lan.boot(900) == LEASE_S
+
+
+@pytest.mark.parametrize("servers", [2, 3])
+def test_servers_that_hand_over_before_they_get_a_new_disk_wait_for_nothing(servers):
+    lan = FaultyLan(servers)
+    clients = lan.arrive(30)
+    for number in reversed(range(servers)):
+        lan.stop(number)
+        clients += lan.arrive(4)
+        lan.start_empty(number)
+    assert [lan.waits(number) for number in range(servers)] == [{}] * servers
+    assert lan.reboot(clients) == {LEASE_S}
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 30 - 4 * servers
+
+
+def test_a_server_that_has_served_since_its_handover_still_waits_after_losing_its_disk():
+    lan = FaultyLan()
+    lan.arrive(30)
+    lan.stop(1)
+    lan.partition(splits_lan=False)
+    lan.start(1)
+    lan.kill(1)
+    lan.partition(False)
+    lan.start_empty(1)
+    assert "lost-store" in lan.waits(1)
