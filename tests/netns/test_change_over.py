@@ -88,7 +88,9 @@ def test_a_running_network_moves_to_a_pair_and_no_device_changes_its_address(swi
 
 
 def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
-    assert "has port 67 on eth0" in first.run(f"{INIT} --yes", status=2).stderr
+    refused = first.run(f"{INIT} --yes", status=2).stderr
+    assert "has port 67 on eth0" in refused
+    assert "no address in 10.9.0.0/24" in refused
     assert files(first) == []
     edited = first.run("ddhcp-import -n /etc/dnsmasq.conf").stdout.replace("12h", "2h")
     first.write("/etc/ddhcp/lan.toml", edited)

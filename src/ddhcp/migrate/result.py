@@ -74,7 +74,8 @@ class Result:
             yield ""
             yield from text.lines(self.comparison)
         elif self.counts is None and (files := self._unread_lease_files()):
-            yield "\nStop the old DHCP service, then import its leases:"
+            yield f"\nTo switch over, pass these files and {self.output} to: ddhcp init --from"
+            yield "Or by hand, stop the old DHCP service, then import its leases:"
             yield f"  ddhcp-import -o {self.output} {' '.join(files)}"
 
     def _subnets6(self) -> list[str]:

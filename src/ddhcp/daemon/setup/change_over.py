@@ -11,6 +11,7 @@ import contextlib
 import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from ...console.errors import StartError
@@ -18,7 +19,7 @@ from ...ctl.daemon_client import Object
 from ...settings import load, schema
 from ...settings.listen_address import parse_listen
 from ..api.findings import FAILING
-from ..api.health import counted
+from ..api.health import counted, listed
 from ..http.acceptor import Acceptor
 from ..links.interfaces import Interface
 from ..process.service_user import SYSTEMD
@@ -41,6 +42,7 @@ class ChangeOver:
         self._files = OldFiles(options, instance)
         self._interfaces: list[Interface] = []
         self._stopped: list[Unit] = []
+        self._has_asked_to_stop = False
         self._is_old_server_off = False
         self.result: Object = {}
         self._require_fresh_start()
@@ -91,6 +93,8 @@ class ChangeOver:
             self._dialogue.say(f"The set-up is undone, and {' and '.join(running)} was started again.")
         elif self._is_old_server_off:
             self._dialogue.warn("the set-up is undone, so nothing serves DHCP. Switch the old server on again.")
+        elif self._has_asked_to_stop:
+            self._dialogue.say("The set-up is undone. If you have switched the old server off, switch it on again.")
 
     def _restore_files(self, before: dict[Path, bytes]) -> None:
         self._files.discard_leases()
@@ -115,6 +119,7 @@ class ChangeOver:
             raise StartError("the capture shows differences, so nothing was changed; to accept them, leave it out")
         links = self._client_links()
         self._interfaces = [link.interface for link in links]
+        self._name_remote_subnets()
         self._import_leases(instance.config)
         earlier = find_predecessor(instance, links)
         if earlier.daemon is not None or earlier.store not in (None, instance.store):  # a takeover cannot be undone
@@ -136,6 +141,16 @@ class ChangeOver:
                 f"name the interface to serve with -c: {', '.join(x.name for x in candidate_interfaces())}"
             )
         return links
+
+    def _name_remote_subnets(self) -> None:
+        """The old server may have had an interface in them, which neither its files nor a capture reveal as missing."""
+        own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
+        subnets = map(IPv4Network, self.result["subnets"])
+        if remote := [str(each) for each in subnets if not any(address in each for address in own)]:
+            self._dialogue.warn(
+                f"this machine has no address in {listed(remote)}. Clients there need a relay agent, or a shared "
+                "network, that leads to this machine."
+            )
 
     def _import_leases(self, configuration: Path) -> None:
         self.result["active_leases"], self.result["skipped_leases"] = self._files.import_leases(configuration)
@@ -177,6 +192,7 @@ class ChangeOver:
     def _await_stop(self) -> None:
         dialogue = self._dialogue
         if dialogue.is_interactive:
+            self._has_asked_to_stop = True
             dialogue.say(
                 "Now switch off the old server's DHCP, also for the next boot. If you copied its leases to "
                 "this machine, copy them again."

@@ -57,7 +57,8 @@ class OldFiles:
             self.paths += [Path(each) for each in result["unread_lease_files"] if os.path.isfile(each)]
         if text is not None and result["configuration"]:
             write_file(config, text)
-            result["capture"] = result["capture"] and self._import("--keep-config")["capture"]
+            kept = self._import("--keep-config", "--dry-run")
+            result |= {key: kept[key] for key in ("capture", "subnets", "subnets6", "reservations", "classes")}
         if result["capture"]:
             self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
         return result
