@@ -188,3 +188,9 @@ def test_a_capture_that_proves_nothing_is_refused(
     for name, cause in causes.items():
         assert command.main([name]) == 2
         assert cause in capsys.readouterr().err
+
+
+def test_a_full_range_stays_full_during_the_replay(compare: Compare) -> None:
+    Path("ddhcp.toml").write_text(CONFIGURATION.replace("10.1.0.199", "10.1.0.100"))
+    found = compare([x for n in range(120) for x in exchange(n, f"10.1.0.{100 + n}", kind=c.REQUEST)])
+    assert changed(found) == [("no-answer", [*range(1, 120)])]

@@ -106,6 +106,8 @@ class _Server:
         self._node, self._links = Node(config, random.Random(0)), links
         self._now, self._xid = 0.0, 0
         self._patience_s = config.tentative_timeout_s
+        # Where and why waiting was in vain. To wait for each such device would let the leases of the others expire.
+        self._in_vain: set[tuple[object, ...]] = set()
         first, *more = links.all()
         start = start_with(leases, config, _LEASES_END_AT)
         for event in (events.ClientLinkUp(first, tuple(more)), start, _SERVER_LINK):
@@ -140,13 +142,18 @@ class _Server:
         self._xid += 1
         self._wait(_PACE_S)
         data, asked_at = replace(request, xid=self._xid).encode(), self._now
+        subnet = self._links.subnet_at(request.giaddr)
+        place = (link, subnet and subnet.network)
         for _ in range(_ATTEMPTS):
             event = events.DhcpReceived(link, data, request.giaddr or request.ciaddr, destination)
             reply = self._reply_among(self._node.handle(event, self._now))
-            if reply is not None or self._decision(request, asked_at)[0] == "ignored":
+            outcome, reason = self._decision(request, asked_at)
+            if reply is not None or outcome == "ignored" or (place, reason) in self._in_vain:
                 break
             if (reply := self._wait(self._patience_s)) is not None:
                 break
+        else:
+            self._in_vain.add((place, reason))
         _, reason = self._decision(request, asked_at)
         return Outcome(None, reason) if reply is None or reply.message_type == c.NAK else Outcome(reply)
 
