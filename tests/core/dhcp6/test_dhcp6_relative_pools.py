@@ -98,3 +98,13 @@ def test_a_written_pool_that_has_lost_its_prefix_is_reported_also_after_a_restar
         assert (pool in problems(lan)) == is_lost
     lan.start(0)
     assert (pool in problems(lan)) == is_lost
+
+
+def test_a_former_prefix_is_withdrawn_from_a_router_that_no_longer_names_it():
+    lan = lan_with(1, WHOLE)
+    router = lan.client(kinds=[PD])
+    old = router.boot()
+    lan.set_prefixes({NEW: FOREVER})
+    router.ias[0].leases.clear()
+    assert router.renew()
+    assert withdrawn(router.reply) == old
