@@ -18,7 +18,7 @@ SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
 BENCH_ARGS ?=
 # The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. The packages'
 # tests need all, and a checkout that has once built for all keeps to that.
-NEEDS_ALL := $(filter test-all test-slow test-packages,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
+NEEDS_ALL := $(filter test-all test-slow test-packages test-newest,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
 COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
 
@@ -27,7 +27,7 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 
 .PHONY: bench-setup deb-python evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
+.PHONY: test-newest compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -79,6 +79,11 @@ build/newest-python: | build/pythons-all.stamp
 		ln -sf conda/envs/newest/bin/python3 $@; \
 	else ln -sf pythons/python3.13 $@; fi
 
+build/newest.stamp: requirements-dev.lock $(VENV)/dev.stamp | build/newest-python
+	@$(BIN)/uv venv --quiet --clear --python build/newest-python build/newest
+	@$(BIN)/uv pip install --quiet --python build/newest --constraint $< --editable '.[dns,etcd,http]' pytest hypothesis
+	@touch $@
+
 build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(COMPILE_FOR).stamp $(SOURCES) | pages
 	@tools/need cc=gcc
 	@rm -f dist/*.whl
@@ -123,7 +128,7 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
 	@$(AS_ROOT) $(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
 
-test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
+test-all: test test-slow test-compiled test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
 
 test-slow: test-network test-emulated test-packages ## run only the tests marked slow (as root)
 
@@ -141,6 +146,14 @@ test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp 
 	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS)
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore tests/netns $(PYTEST_ARGS)
 	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
+
+test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newest Python (as root)
+	@tools/unpack test
+	@build/newest/bin/python -m pytest $(PYTEST_ARGS) \
+		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
+		tests/packaging/test_install.py tests/daemon/test_setup_parts.py tests/daemon/test_etcd_tls.py \
+		tests/daemon/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
+		tests/daemon/test_http.py::test_bad_certificates_are_explained
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow
