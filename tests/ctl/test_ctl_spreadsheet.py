@@ -98,3 +98,30 @@ def test_exported_text_is_never_a_formula(name: str, delimiter: str) -> None:
     write(file, ("mac", "name"), [(MAC, name)])
     _, row = csv.reader(file.getvalue().splitlines(), delimiter=delimiter)
     assert not any(cell.strip().startswith(tuple("=+-@")) for cell in row)
+
+
+@pytest.mark.parametrize("name", ["*", "N/A", "#N/A", "-", "--", "\u2014", "?", "(none)", "Unknown"])
+def test_a_placeholder_is_neither_host_name_nor_label(name: str) -> None:
+    (host,) = read_reservations(f"mac,ip,name\n{MAC},{ADDRESS},{name}".encode(), "f.csv").hosts
+    assert (host["name"], host.get("label")) == ("", None)
+
+
+@pytest.mark.parametrize(
+    ("text", "identifiers"),
+    [
+        ("ClientId\n00-00-00-07-00-02-ab-11", {"mac": "id:ff:00:00:00:07:00:02:ab:11"}),
+        ("client_id,hwaddr\n0:1:2:3:4:5:6,", {"mac": "id:00:01:02:03:04:05:06"}),
+        (f"client_id,hwaddr\n01:{MAC},", {"mac": MAC}),
+        (f'client_id,hwaddr\n,"{MAC}, 02-00-5E-10-00-02"', {"mac": MAC, "also": ["02:00:5e:10:00:02"]}),
+    ],
+)
+def test_client_identifiers_and_further_mac_addresses(text: str, identifiers: dict[str, object]) -> None:
+    (host,) = read_reservations(text.encode(), "f.csv").hosts
+    assert host == {"address": "", "name": "", "place": "row 2", **identifiers}
+
+
+def test_no_row_is_dropped_without_a_word() -> None:
+    text = f"Title\nroom,mac,ip\nFirst floor,,\n#hall,{MAC},10.0.0.1\n# a remark\nhall,{MAC},10.0.0.2"
+    assert read_reservations(text.encode(), "f.csv").ignored_rows == ["3", "4"]
+    with pytest.raises(CtlError, match="row 2: the MAC address is not in its column"):
+        read_reservations(f"Columns: ADDRESS, MAC-ADDRESS\n0  10.0.0.1  {MAC}".encode(), "f.csv")

@@ -241,6 +241,20 @@ def test_an_import_names_the_bad_row_and_applies_nothing(cluster: Cluster, addre
     assert reserved(cluster.hosts[0]) == {PRINTER: "10.0.3.9"}
 
 
+def test_imported_hosts_with_other_identifiers_are_shared_updated_and_removed(cluster: Cluster) -> None:
+    client_id = bytes.fromhex("ff000000070002ab11")
+    for address in ("10.0.3.8", "10.0.3.9"):
+        by_id = {"mac": f"id:{client_id.hex()}", "address": address}
+        cluster.run(0, "import-hosts", hosts=[by_id, {"mac": PHONE, "also": [PRINTER], "name": "laptop"}])
+    hosts = cluster.hosts[1].node.reservations()
+    assert sorted((len(x.hardware_addresses), x.client_ids, x.duids) for x in hosts) == [
+        (0, (client_id,), ()),
+        (2, (), ()),
+    ]
+    cluster.run(1, "unreserve-host", mac=f"id:{client_id.hex()}")
+    assert len(cluster.hosts[0].node.reservations()) == 1
+
+
 def test_a_large_change_arrives_whole_over_a_lossy_link(cluster: Cluster) -> None:
     rng, sizes = random.Random(1), set()
 

@@ -151,7 +151,9 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
     reply = change(daemon, options, "import-hosts", hosts=sheet.hosts)
     if sheet.ignored_columns and not options.json:
         print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. See: ddhcpctl reserve --help")
-    return reply | {"ignored_columns": sheet.ignored_columns}
+    if sheet.ignored_rows and not options.json:
+        print_lines(f"Rows left out, as comments or without a current device: {', '.join(sheet.ignored_rows)}.")
+    return reply | {"ignored_columns": sheet.ignored_columns, "ignored_rows": sheet.ignored_rows}
 
 
 def label(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -13,11 +13,13 @@ from itertools import islice
 from typing import Any, TextIO
 
 from ..console.durations import date_and_time
+from ..control_protocol.client_ids import PREFIX
 from ..control_protocol.ipv6_subjects import prefix_text, read_prefix
 from ..settings.addresses import read_ipv4, read_mac
 from ..settings.options import is_option
 from ..settings.toml_syntax import decode
 from .connection import CtlError
+from .exported_ids import from_cell
 
 MAX_ROWS = 32_768  # the entries of the shared configuration
 MAX_ERRORS = 20  # bad rows that are listed
@@ -28,6 +30,7 @@ _DELIMITERS = ",;\t|"
 # Column headings, lower-cased and without accents or punctuation. Earlier patterns win.
 _HEADINGS = {
     "mac": (r"(client|device|host)?(mac|hw|hardware|ethernet|physical)(ad+r(es+e?)?|id)?|adressemac", "clientid"),
+    "client_id": ("clientid(entifier)?",),
     "address": (r"(fixed|static|reserved)?ip(v4)?(ad+r(es+e?)?)?|adresseip", r"(fixed|reserved)?ad+res+e?"),
     "name": (
         "host(name|naam)|nomdh?ote|nomhote|nombredehost|nomehost",
@@ -52,6 +55,10 @@ _ENDED = ("released", "expired", "kept")  # states in an export of leases
 _LEASE_HEADINGS = ("address", "mac", "name", "state", "node", "vendor", "expires")
 _UNUSED = ("declined", "offered")
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
+_PLACEHOLDER = re.compile(
+    r"[*?._/\u2013\u2014-]+|[(<\[]?(#?n/a|n\.a\.|none|null|unknown|no name)[)>\]]?", re.IGNORECASE
+)
+_MAC_IN_TEXT = re.compile(r"\b[0-9a-f]{2}([:-][0-9a-f]{2}){5}\b", re.IGNORECASE)
 _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # A program that splits at another delimiter than ours starts a new cell there.
@@ -63,10 +70,11 @@ Row = tuple[int, list[str]]  # its number in the spreadsheet, and its cells
 
 @dataclass(frozen=True, slots=True)
 class Sheet:
-    """The reservations in a CSV file, and the headings of the columns with content that was not read."""
+    """The reservations in a CSV file, and the columns and rows with content that was not read."""
 
     hosts: list[dict[str, Any]]
     ignored_columns: list[str]
+    ignored_rows: list[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,16 +86,24 @@ class _Layout:
 
 def read_reservations(data: bytes, source: str) -> Sheet:
     """Parse CSV rows of MAC address, IP address, name and more. Raises :class:`CtlError` naming the bad rows."""
-    layout, rows = _find_table(_text(data, source), source)
+    layout, rows, outside = _find_table(_text(data, source), source)
     columns = layout.columns
-    if (at := columns.get("subnet")) is not None and not any("/" in "".join(cells[at : at + 1]) for _, cells in rows):
+    if (at := columns.get("subnet")) is not None and not any("/" in _cell(cells, at) for _, cells in rows):
         del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
+    if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
+        del columns["client_id"]  # needed only by hosts without a MAC address
     hosts, errors = [], []
+    unread = {*outside, *(number for number, _ in rows)}
     first_use: dict[str, int] = {}
     for number, cells in _current(layout, rows):
-        fields = {name: cells[at] if at < len(cells) else "" for name, at in columns.items()}
+        fields = {name: _cell(cells, at) for name, at in columns.items()}
         if not any(fields.values()):
+            if _has_mac(cells):
+                errors.append(
+                    f"{source}: row {number}: the MAC address is not in its column; use the header's delimiter"
+                )
             continue
+        unread.remove(number)
         try:
             host = _host(fields)
             if host["address"] and (other := first_use.setdefault(host["address"], number)) != number:
@@ -97,7 +113,19 @@ def read_reservations(data: bytes, source: str) -> Sheet:
             errors.append(f"{source}: row {number}: {error}")
     if errors:
         raise CtlError("\n".join((*errors[:MAX_ERRORS], f"nothing was imported; bad rows: {len(errors)}")))
-    return Sheet(hosts, _ignored_columns(layout, rows))
+    return Sheet(hosts, _ignored_columns(layout, rows), _shortened(list(map(str, sorted(unread)))))
+
+
+def _cell(cells: list[str], at: int) -> str:
+    return cells[at] if at < len(cells) else ""
+
+
+def _has_mac(cells: list[str]) -> bool:
+    return any(_MAC_IN_TEXT.search(cell) or (read_mac(cell.lstrip("#")) and not read_ipv4(cell)) for cell in cells)
+
+
+def _shortened(names: list[str]) -> list[str]:
+    return [*names[:MAX_ERRORS], f"{len(names) - MAX_ERRORS} more"] if names[MAX_ERRORS:] else names
 
 
 def _current(layout: _Layout, rows: list[Row]) -> list[Row]:
@@ -121,8 +149,7 @@ def _ignored_columns(layout: _Layout, rows: list[Row]) -> list[str]:
     filled = {at for _, cells in rows for at, cell in enumerate(cells) if cell}
     headings = dict(enumerate(layout.headings))
     ignored = sorted(filled - set(layout.columns.values()))
-    names = [headings.get(at, "")[:_MAX_HEADING] or f"column {at + 1}" for at in ignored[:MAX_ERRORS]]
-    return [*names, f"{len(ignored) - len(names)} more"] if ignored[MAX_ERRORS:] else names
+    return _shortened([headings.get(at, "")[:_MAX_HEADING] or f"column {at + 1}" for at in ignored])
 
 
 def _text(data: bytes, source: str) -> str:
@@ -145,20 +172,28 @@ def _rows(text: str, delimiter: str, source: str) -> Iterator[Row]:
         raise CtlError(f"{source}: line {reader.line_num}: {error}; is a quote missing?") from None
 
 
-def _find_table(text: str, source: str) -> tuple[_Layout, list[Row]]:
-    """Detect the CSV delimiter and the columns from the first rows, and return them with the data rows."""
+def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
+    """Detect the CSV delimiter and the columns from the first rows.
+
+    Return the layout, the data rows, and the numbers of the titles and comments that mention a MAC address.
+    """
     layouts = {each: _layout(list(islice(_rows(text, each, source), _MAX_TITLE_ROWS))) for each in _DELIMITERS}
     delimiter, layout = max(layouts.items(), key=lambda each: len(each[1].columns))
     if not layout.columns:
         raise CtlError(f"{source}: found no column of MAC addresses; use the headings mac, address and name")
-    body = (row for row in _rows(text, delimiter, source) if row[0] >= layout.first_row and not _is_comment(row))
+    body = (row for row in _rows(text, delimiter, source) if _is_data(row, layout))
     rows = list(islice(body, MAX_ROWS))
     if excess := sum(1 for _ in body):
         raise CtlError(f"{source} has {MAX_ROWS + excess:,} rows; the limit is {MAX_ROWS:,}")
     for number, cells in rows:
         if any(read_mac(part) for cell in cells if "\n" in cell for part in re.split(f"[\n{_DELIMITERS}]", cell)):
             raise CtlError(f"{source}: row {number}: a cell contains further rows; is a quote missing?")
-    return layout, rows
+    outside = (row for row in _rows(text, delimiter, source) if not _is_data(row, layout))
+    return layout, rows, [number for number, cells in outside if _has_mac(cells)]
+
+
+def _is_data(row: Row, layout: _Layout) -> bool:
+    return row[0] >= layout.first_row and not _is_comment(row)
 
 
 def _is_comment(row: Row) -> bool:
@@ -209,11 +244,11 @@ def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
 
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
-    mac, address, name = (fields.get(each, "") for each in ("mac", "address", "name"))
-    octets, ipv4 = None if read_ipv4(mac) else read_mac(mac), read_ipv4(address)
-    if octets is None:
-        raise ValueError(f"{mac[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
-    ipv6 = read_prefix(address)
+    identifiers = _identifiers(fields["mac"], fields.get("client_id", ""))
+    address, name = fields.get("address", ""), fields.get("name", "")
+    if _PLACEHOLDER.fullmatch(name):
+        name = ""
+    ipv4, ipv6 = read_ipv4(address), read_prefix(address)
     if address and ipv4 is None and ipv6 is None:
         raise ValueError(f"{address[:40]!r} is not an {'IPv6' if ':' in address else 'IPv4'} address")
     host: dict[str, Any] = {each: fields[each] for each in _DETAILS if fields.get(each)}
@@ -223,7 +258,24 @@ def _host(fields: Mapping[str, str]) -> dict[str, Any]:
         host["classes"] = [each.strip() for each in re.split("[,;]", host["classes"]) if each.strip()]
     if options := {key.removeprefix(_OPTION): x for key, x in fields.items() if x and key.startswith(_OPTION)}:
         host["set_options"] = {key: "" if value == _SUPPRESSED else value for key, value in options.items()}
-    return host | {"mac": octets.hex(":"), "address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
+    return host | identifiers | {"address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
+
+
+def _identifiers(text: str, client_id: str) -> dict[str, object]:
+    """Read a cell of MAC addresses, or else the client identifier, which may be the same cell."""
+    parts = [text] if read_mac(text) else re.findall(r"[^\s,;]+", text)
+    macs = [mac.hex(":") for each in parts if not read_ipv4(each) and (mac := read_mac(each))]
+    if macs and len(macs) == len(parts):
+        return _device(macs)
+    if not client_id or text not in ("", client_id):
+        raise ValueError(f"{text[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
+    hardware, client_ids = from_cell(client_id)
+    return {"mac": hardware.hex(":")} if hardware else _device([each.hex(":") for each in client_ids], PREFIX)
+
+
+def _device(names: list[str], prefix: str = "") -> dict[str, object]:
+    first, *others = (prefix + each for each in names)
+    return {"mac": first, "also": others} if others else {"mac": first}
 
 
 def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], families: Collection[int] = (4,)) -> list[str]:

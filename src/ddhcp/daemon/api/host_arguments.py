@@ -28,9 +28,20 @@ def host_argument(arguments: Arguments) -> HostEdit:
     if is_comparable and subnet and address not in subnet:
         raise RequestError(f"{address} is not in the subnet {subnet}")
     return HostEdit(
-        device, address, name, kind=kind, subnet=subnet, values=_values(arguments),
-        options=_options(arguments),
+        device, address, name, kind=kind, subnet=subnet, options=_options(arguments),
+        values=_values(arguments) | _identifiers(arguments, device, kind),
     )  # fmt: skip
+
+
+def _identifiers(arguments: Arguments, device: bytes, kind: str) -> dict[str, object]:
+    """Read ``also``, with which a row of an import gives its host further identifiers of the same kind."""
+    given = arguments.get("also")
+    if not given:
+        return {}
+    others = [device_argument({"mac": each}) for each in given] if isinstance(given, list) else []
+    if {its_kind for _, its_kind in others} != {kind}:
+        raise RequestError('"also" must be a list of identifiers of the same kind as "mac"')
+    return {kind: [each.hex(":") for each, _ in dict.fromkeys([(device, kind), *others])]}
 
 
 def _values(arguments: Arguments) -> dict[str, object]:

@@ -106,3 +106,4 @@ class Clients(TypedDict):
 
 class Imported(replies.Change):
     ignored_columns: Annotated[list[str], "Columns with content that was not read"]
+    ignored_rows: Annotated[list[str], "Numbers of the rows that are comments, or have no current device"]

@@ -30,7 +30,7 @@ OPTION6: Final = f"{dhcp.GLOBAL_OPTIONS6.key}."
 DENY: Final = "deny "
 RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _UNSUPPORTED: Final = "this version of ddhcp does not support it as a shared setting"
-_BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
+_BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_CLIENT_ID.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
 _BASIC_FIELDS6: Final = {*_BASIC_FIELDS, dhcp.HOST_DUID.name, dhcp.HOST_ADDRESS6.name, dhcp.HOST_PREFIX.name}
 # The first one given names a table.
 _IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges", "address6", "prefix")

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from ipaddress import IPv4Address, IPv4Network
 
-from ...ctl.client_ids import from_windows
+from ...ctl.exported_ids import from_windows
 from ..conditions import NEVER, Condition, any_of, negate
 from ..model import Host, Lease, Pool, Range, Subnet
 from ..report import Severity

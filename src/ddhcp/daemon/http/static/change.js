@@ -33,13 +33,14 @@ export function checkedFile(file) {
 export const Input = ({ label, ...attributes }) => html`
   <label class="field">${label}<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${attributes} /></label>`;
 
-function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [] }) {
+function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [], ignored_rows: rows = [] }) {
   return [
     ...warnings.map((text) => `Warning: ${text}.`),
     overrides.length && `These keep their own value: ${shortList(overrides.map(({ where, value }) => `${where} (${value})`))}.`,
     warning,
     blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,
     columns.length && `Columns left out: ${columns.join(", ")}.`,
+    rows.length && `Rows left out, as comments or without a current device: ${rows.join(", ")}.`,
     ignored.length && `Left out, as each server has its own: ${shortList(ignored)}.`,
   ].filter(Boolean);
 }

@@ -1,11 +1,23 @@
-"""Restore the client identifiers that the Windows DHCP server exports without their type byte."""
+"""Read the client identifiers in the exports of other DHCP servers. Windows omits their type byte."""
 
 from __future__ import annotations
 
+import re
+
+_OCTETS = re.compile(r"[0-9a-fA-F]{1,2}([:-][0-9a-fA-F]{1,2}){5,}")
 _MAC_BYTES = 6
 _MAX_BYTES = 255
 _TEXT, _ETHERNET, _IAID_AND_DUID = b"\x00", b"\x01", b"\xff"  # RFC 2132 9.14, RFC 4361 6.1
 _DUID_TYPES = (b"\0\1", b"\0\2", b"\0\3", b"\0\4")
+
+
+def from_cell(text: str) -> tuple[bytes, list[bytes]]:
+    """Like :func:`from_windows`, for a table's cell. Only Windows separates the bytes by dashes."""
+    if not _OCTETS.fullmatch(text):
+        raise ValueError(f"{text[:40]!r} is no MAC address or client identifier; write it as 02:00:5e:10:00:01")
+    data = bytes(int(each, 16) for each in re.split("[:-]", text))
+    mac, client_ids = from_windows(data)
+    return (mac, client_ids) if mac or "-" in text else (b"", [data])
 
 
 def from_windows(data: bytes) -> tuple[bytes, list[bytes]]:
