@@ -16,6 +16,7 @@ TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
 NOT_RUN = {
+    "/ip dhcp-server lease print terse file=leases": "it needs RouterOS",
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
     "ddhcp init --ipv6": "tests/docs/setup/how-to/ipv6.sh makes its pair with that flag",
     "make test": RECURSIVE,
