@@ -147,6 +147,11 @@ class Redundancy(TypedDict):
     lease_cap_s: Annotated[Count | None, "Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes"]
 
 
+class StopSafety(TypedDict):
+    safe: Annotated[bool, "Whether this server can be stopped now without harm to clients"]
+    reason: str
+
+
 class SubnetCounts(TypedDict):
     redundant: Count
     unproven: Count
@@ -222,6 +227,7 @@ class Status(NamedNode, KeyAndConfig):
     ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
     redundancy: Redundancy
     subnet_redundancy: SubnetCounts
+    stop: NotRequired[StopSafety]
     subnets_lacking_redundancy: NotRequired[Annotated[Count, "Subnets with fewer servers than intended"]]
     registry: Registry | None
     promise_margin_s: Annotated[float | None, "Time until this node's first claim expires unless refreshed"]

@@ -66,6 +66,8 @@ def _server_rows(found: replies.Status) -> Rows:
     for peer in _replica_peers(found):
         if peer["partner"] or peer["state"] != "up":
             yield from _partner_rows(peer)
+    if stop := found.get("stop"):
+        yield "to stop", f"{'safe' if stop['safe'] else 'not safe'}. {stop['reason']}"
 
 
 def _replica_peers(found: replies.Status) -> list[replies.ReplicaPeer]:

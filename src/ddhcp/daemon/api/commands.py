@@ -58,6 +58,7 @@ from .rows import (
     peer_row,
 )
 from .service import service_problems
+from .stop_safety import stop_safety
 from .strangers import stranger_problems
 from .subnet_redundancy import SubnetRedundancy
 from .subnets import subnet_problems, subnet_rows
@@ -323,6 +324,7 @@ class Api:
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy, inspect.client_address),
             "subnet_redundancy": self._redundancy.counts(now),
+            "stop": stop_safety(node, redundancy, self._redundancy.judgements(now).values()),
             "subnets_lacking_redundancy": self._redundancy.lacking(self._config.manager.effective.settings, now),
             "registry": None
             if registry is None

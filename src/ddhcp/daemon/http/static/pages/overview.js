@@ -109,6 +109,7 @@ export function Overview() {
   const networks = subnets.map(({ network }) => network);
   const [level, headline, detail] = verdict(current);
   const problems = current.data?.problems ?? [];
+  const stop = current.error ? null : current.data?.stop;
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated ? [] : further;
   useEffect(() => {
@@ -122,6 +123,7 @@ export function Overview() {
     <section class="panel verdict" data-level=${level} aria-label="Redundancy">
       <p id="verdict" role="status">${headline}</p>
       <p id="verdict-detail" class="quiet">${detail}</p>
+      ${stop && html`<p id="stop" class="quiet">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
       <div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
     </section>
     <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />

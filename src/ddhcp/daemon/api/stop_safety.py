@@ -1,0 +1,50 @@
+"""Judge whether this server can be stopped now without harm to clients."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from ...core import Node
+from ...core.authority.partners import NORMAL
+from ...core.views import RedundancyView
+from .health import counted, listed
+from .redundancy import labels, wait_s
+from .subnet_redundancy import PROVEN, UNPROVEN, Judgement
+
+if TYPE_CHECKING:
+    from ...control_protocol.replies import StopSafety
+
+
+def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement]) -> StopSafety:
+    """Return the status's "stop" object."""
+    served = [each for each in judged if each.subnet.is_served and each.servers]
+    if reason := next(_objections(node, view, served), ""):
+        return {"safe": False, "reason": reason}
+    reason = "Other servers have all leases, and serve every subnet."
+    if unproven := _without_other(served, PROVEN):
+        reason += f" No client or check has yet shown that for {listed(unproven)}."
+    return {"safe": True, "reason": reason}
+
+
+def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -> Iterator[str]:
+    """Yield the reasons against a stop, causes before their consequences."""
+    if not node.config.replicas:
+        yield "Replication is turned off (swarm.replicas)."
+    if missing := [peer for peer in view.peers if peer.is_partner and peer.state == "unreachable"]:
+        yield f"There is no contact with {labels(missing)}."
+    if behind := [peer for peer in view.peers if peer.state == "up" and peer.phase != NORMAL.name]:
+        yield f"This server and {labels(behind)} are still recovering or synchronising leases."
+    # Only partners are known to share their clients: in a mesh each node has its own.
+    has_partner = any(peer.is_partner and peer.state == "up" for peer in view.peers)
+    if alone := _without_other(served, PROVEN, UNPROVEN) if has_partner else _without_other(served, PROVEN):
+        yield f"No other server is ready to serve {listed(alone)}."
+    if view.unreplicated:
+        yield f"{counted(view.unreplicated, 'lease is', 'leases are')} on too few servers."
+    if wait_s(view) > 0:
+        yield "A recovery or takeover is not finished."
+
+
+def _without_other(served: Sequence[Judgement], *states: str) -> list[str]:
+    """Return the networks in which no server but this one, which comes first, is in one of these states."""
+    return [each.subnet.network for each in served if not any(x.state in states for x in each.servers[1:])]
