@@ -36,6 +36,13 @@ HARD = [
     ("cable", "stop1 start-replaced1 stop0 start-replaced0"),
     ("one-link", "crash0 start-corrupt0"),
     ("cable-never", "deafen1 repair-one-way"),
+    ("one-link", "deafen0 time"),
+    ("one-link-never", "deafen0 peer-down@0"),
+    ("routed", "deafen0 retire@0"),
+    ("one-link", "stop-all start-corrupt0"),
+    ("routed", "stop-all start-replaced0"),
+    ("routed", "stop0 cut-sync start-replaced0"),
+    ("lived-in", "crash0 crash1 start0 peer-down@0 time"),
 ]
 RARE = ("revert", "deafen", "start-corrupt", "start-replaced")  # with these, there are twice as many pairs of events
 PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
@@ -59,6 +66,7 @@ def nothing(*_):
     [
         ("P1", "routed", "stop1 cut-sync cut-lan start1", (Authority, "node_for", serves_nothing_after_a_stop)),
         ("P2", "cable", "crash1 peer-down@0 time cut-sync start1", (Partners, "outranks", nothing)),
+        ("P2", "one-link", "stop-all start-corrupt0", (Standing, "wait", nothing)),
         ("P3", "one-link", "stop1 start1", (Standing, "become_current", nothing)),
     ],
 )
@@ -78,7 +86,7 @@ def test_every_sequence_of_two_events(layout: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", PLAIN)
+@pytest.mark.parametrize("layout", LAYOUTS)
 def test_a_sample_with_three_servers(layout: str) -> None:
     outcomes = [play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed) for seed in range(4)]
     assert [(each.events, each.violations) for each in outcomes if each.violations] == []
