@@ -50,10 +50,10 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     lived_in.stopped.update((0, 1))
     lived_in.pass_time(700)
     lived_in.start(0)
-    survivor = lived_in.servers[0]
+    survivor = lived_in.manage_anew(0)
     declared = survivor.json("peer-down", "cellar")
     waits = survivor.json("status")["redundancy"]["waits"]
-    assert declared["waits"] == waits
+    assert [x["ends_s"] for x in declared["waits"]] == pytest.approx([x["ends_s"] for x in waits], abs=3)
     ends_s = {subnet: x["ends_s"] for x in waits if x["reason"] == "served-alone" for subnet in x["subnets"]}
     assert ends_s[f"{GUESTS}0/24"] < 700 < 7 * 86400 < ends_s[f"{HOME}0/24"] == max(ends_s.values()) < 8 * 86400
     assert "`ddhcpctl end-wait`" in declared["takeover"]

@@ -63,7 +63,9 @@ def test_a_wall_clock_step_does_not_move_the_time_of_a_loss(path: Path, monkeypa
 
 def test_the_time_of_a_release_is_stored(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     kept = StoredLease(0x0A000161, b"\x01", bytes(16), "kept", 500.0)
-    released = StoredLease(0x0A000162, b"\x02", bytes(16), "kept", 500.0, released_at=100.0)
+    released = StoredLease(
+        0x0A000162, b"\x02", bytes(16), "kept", 500.0, released_at=100.0, stamp=7, peer_stamps=b"12345678"
+    )
     assert restart(path, f.SaveLease(kept), f.SaveLease(released)).leases == (kept, released)
     monkeypatch.setattr(database, "wall_minus_boot", lambda: WALL + 3600)
     assert restart(path, f.SaveNode(NODE)).leases == (kept, released)

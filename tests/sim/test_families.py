@@ -190,6 +190,7 @@ REGRESSIONS = {
     "a server dies while its partner joins a new block": ("readme", 9300000, {}),
     "a declined address is reclaimed although it was leased beyond a cut": ("cuts", 9400007, {}),
     "a third member passes on a released lease that a suspension has prolonged": ("clocks", 9500015, {}),
+    "a refusal counts as a release, although the partner acknowledges the same message": ("ipv6-edits", 852014, {}),
 }
 
 

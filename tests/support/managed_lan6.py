@@ -139,7 +139,7 @@ class ManagedLan6(Lan6):
     """Two named servers with a swarm key and a lease history. The Unix time is the virtual one."""
 
     def __init__(self, directory, patch, resources, names=NAMES, **settings):
-        self.servers = []
+        self.servers, self._directory, self._resources = [], directory, resources
         super().__init__(len(names), keys=KeyRing(_KEY, (_KEY,)), **settings)
         patch.delenv("COLUMNS", raising=False)
         for module in (history, history_backfill, history_recorder):
@@ -148,6 +148,13 @@ class ManagedLan6(Lan6):
         for number, name in enumerate(names):
             self.feed(number, e.Reconfigure(replace(self.nodes[number].config, name=name)))
         self.pass_time(5)
+
+    def manage_anew(self, number):
+        """Return the management side for a node that was restarted, without history and shared configuration."""
+        directory = self._directory / f"{self.now:.0f}"
+        directory.mkdir()
+        self.servers[number] = Server(self, number, directory, self._resources)
+        return self.servers[number]
 
     def time(self):
         return self.now

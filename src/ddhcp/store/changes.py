@@ -51,7 +51,7 @@ _INSERTS: Final = [  # by the number of rows
     for rows in range(ROWS_PER_STATEMENT + 1)
 ]
 
-_LEASE_VALUES: Final = 20  # per row, in the order of StoredLease's arguments
+_LEASE_VALUES: Final = 19  # per row, in the order of StoredLease's arguments
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 # Unlike dataclasses.astuple, these do not copy the values.
 _peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
@@ -76,7 +76,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
+                row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -145,7 +145,8 @@ def _lease_at(row: list[Any], at: int) -> StoredLease:
     return StoredLease(
         row[at], row[at + 1], row[at + 2], row[at + 3], row[at + 4], row[at + 5], row[at + 6], row[at + 7],
         row[at + 8], row[at + 9], row[at + 10], row[at + 11], row[at + 12], row[at + 13], row[at + 14], row[at + 15],
-        row[at + 16],
+        row[at + 16], None,
+        row[at + 17], row[at + 18],
     )  # fmt: skip
 
 

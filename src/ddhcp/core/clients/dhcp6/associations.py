@@ -328,7 +328,7 @@ class Associations(Component):
         lease = self._leases.at(slot_of(named.address, named.length))
         is_held = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
         if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
-            association.loses_lease |= is_held
+            association.loses_lease |= lease is not None and self._holds(association, lease.address)
             return IaLease(named.address, named.length)
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
 
