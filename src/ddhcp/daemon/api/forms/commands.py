@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
-from ....control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid
+from ....control_protocol.ipv6_subjects import read_duid
 from ....core import Node
 from ....settings import Settings, dhcp
 from ....settings.addresses import read_ipv4, read_mac
 from ....settings.addresses6 import FOLLOWED
-from ....settings.value_types import MAX_TEXT, BadValue
+from ....settings.value_types import BadValue
 from ...runtime.deferred import Deferred
 from ...shared_config import document, entries, labels
 from ...shared_config.records import IPV6, Changes, RecordMap, Values
-from ..arguments import MAX_SEARCH, Answer, Arguments, RequestError, bool_argument, int_argument, string_argument
+from ..arguments import Answer, Arguments, RequestError
 from ..config_commands import ConfigCommands
 from . import edits
-from .fields import FORMS, GLOBAL
+from .fields import GLOBAL
 
 MAX_LISTED: Final = dhcp.MAX_CLASSES  # entries in one reply
 _NAMING: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.HOST_HOSTNAME, dhcp.NAME)
@@ -28,7 +28,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
     ``about`` selects a subnet or class, or the reservations of an address, a name, or a device: its MAC address,
     DUID and leased addresses.
     """
-    form, about = _form(arguments), string_argument(arguments, "about", 2 * MAX_SUBJECT)
+    form, about = arguments["form"], arguments["about"]
     current, inactive = config.manager.effective, config.manager.inactive()
     if form == dhcp.SUBNET.name:
         about = _follower_of(config.manager.runtime.node, about) or about
@@ -52,9 +52,8 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
 
 def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
     """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
-    form, key, texts = _form(arguments), string_argument(arguments, "key", MAX_TEXT), arguments.get("values", {})
-    has_position, is_removal = arguments.get("position") is not None, bool_argument(arguments, "remove")
-    position = int_argument(arguments, "position", None, dhcp.MAX_SUBNETS) if has_position else None
+    form, key, texts = arguments["form"], arguments["key"], arguments.get("values", {})
+    position, is_removal = arguments.get("position"), arguments["remove"]
     if not isinstance(texts, dict):
         raise RequestError('"values" must be an object such as {"lease-time": "12h"}')
     if key and key.partition(" ")[0] != form:
@@ -88,13 +87,6 @@ def _follower_of(node: Node, network: str) -> str | None:
 
 def _macs(changes: Changes) -> list[bytes]:
     return [mac for x in changes.items() for mac in (entries.try_parse(*x) or {}).get(dhcp.HOST_MAC.name, ())]
-
-
-def _form(arguments: Arguments) -> str:
-    form = string_argument(arguments, "form", MAX_SEARCH)
-    if form not in FORMS:
-        raise RequestError(f'"form" must be one of {", ".join(FORMS)}')
-    return form
 
 
 def _own_values(local: Settings, form: str) -> Values:
