@@ -61,6 +61,8 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     withheld = sum("end-wait" in " ".join(because) for because in explained)
 
     lived_in.pass_time(700)
+    for expired in (x for x in DEVICES if x.link == GUESTS):
+        del lived_in.residents.acks[expired.name]
     guests = [newcomer(n, GUESTS) for n in range(100, 130)]
     assert all(map(lived_in.residents.boot, guests))
     assert fill(lived_in) == FREE_AT_HOME - withheld < FREE_AT_HOME
