@@ -358,7 +358,8 @@ class Associations(Component):
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
             refused = {slot_of(x.address, x.length): x.valid_s for x in association.withdrawn}
-            if association.is_granted and association.former not in (NO_ADDRESS, association.slot, *refused):
+            has_former = association.is_granted and association.former not in (NO_ADDRESS, association.slot)
+            if has_former and association.former not in refused:
                 self._granting.leave_former(association.former, association.slot, association.identity, now)
             for slot, valid_s in refused.items():
                 lease = self._leases.at(slot)
