@@ -1,4 +1,4 @@
-"""The chores of the how-to pages in Chromium, on a pair made by ``init`` and ``join``, judged by what clients get."""
+"""The chores of the how-to pages in Chromium, on the lived-in network, judged by what clients get."""
 
 from __future__ import annotations
 
@@ -24,12 +24,14 @@ from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.browser import DESKTOP, PHONE, change, chromium, confirm, device_row, fill, go, press, review, visit
 from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
+from support.lived_in.daemons import LivedInSite
+from support.lived_in.residents import Residents
 from support.machine import run
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 FIRST, SECOND, LAN = "192.168.1.2", "192.168.1.3", "192.168.1.0/24"
-SECOND_PAIR = "192.168.2.2", "192.168.2.3"
+SECOND_PAIR = "192.168.9.2", "192.168.9.3"
 PARTITION = """table inet partition {
     chain received { type filter hook input priority 0; meta l4proto udp drop; }
     chain sent { type filter hook output priority 0; meta l4proto udp drop; }
@@ -89,6 +91,12 @@ class Pair:
     cellar: Host
     token: str
     join_token: str
+    residents: Residents
+
+    def see_off_visitors(self):
+        """End the leases of this file's clients, as the range has few free addresses."""
+        for row in get(FIRST, self.token, "clients?search=B8:27:EB&state=leased")["clients"]:
+            self.attic.run(f"ddhcpctl release {row['address']}")
 
     def settle(self):
         """Wait until both servers have the same configuration; a change waits only some seconds for that."""
@@ -123,11 +131,10 @@ class Pair:
 
 @pytest.fixture(scope="module")
 def pair(isolated, tmp_path_factory):
-    with contextlib.closing(Switch(tmp_path_factory.mktemp("pair"))) as switch:
-        attic, cellar = switch.host("attic", FIRST), switch.host("cellar", SECOND)
-        run("ip", "address", "add", f"{RELAY}/32", "dev", "switch0")
-        printed = attic.json("ddhcp init")
-        cellar.run(printed["join_command"])
+    with contextlib.ExitStack() as resources:
+        site = LivedInSite(tmp_path_factory.mktemp("pair"), resources)
+        (attic, cellar), printed = site.servers, site.init
+        run("ip", "address", "add", f"{RELAY}/32", "dev", "home")
         attic.run(
             f"cd /etc/ddhcp; echo bob {NAMED_TOKEN} >>lan.token; cp -p lan.token read.token;"
             f"echo guest {READ_TOKEN} >read.token; ddhcpctl config show >/run/first.toml;"
@@ -136,7 +143,9 @@ def pair(isolated, tmp_path_factory):
         )
         token = printed["dashboard"].partition("#token=")[2]
         wait_for_contact((FIRST, SECOND), token)
-        yield Pair(switch, attic, cellar, token, printed["join_token"])
+        site.wait_for_partners()
+        site.residents.move_in()
+        yield Pair(site.home, attic, cellar, token, printed["join_token"], site.residents)
 
 
 @pytest.fixture(scope="module")
@@ -152,6 +161,8 @@ def page(browser, pair):
         yield page
     pair.attic.run("ddhcpctl config apply --prune /run/first.toml")
     pair.settle()
+    pair.see_off_visitors()
+    pair.residents.renew(pair.residents.awake)
 
 
 def addresses(client, code):
@@ -161,7 +172,7 @@ def addresses(client, code):
 
 def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
     press(page, "Check now")
-    expect(page.locator("#check-result")).to_contain_text("Checked 1 subnet on attic, cellar")
+    expect(page.locator("#check-result")).to_contain_text("Checked 5 subnets on attic, cellar")
     expect(page.locator("#verdict")).to_have_text("Redundant")
     hook = "{ type filter hook ingress device eth0 priority 0; }"
     pair.cellar.run(f"nft 'add table netdev t; add chain netdev t c {hook}; add rule netdev t c udp dport 67 drop'")
@@ -178,12 +189,62 @@ def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
     expect(page.locator("#verdict")).to_have_text("Redundant")
 
 
+def test_a_harmful_edit_is_warned_of_and_its_finding_leaves_once_mended(pair, page):
+    go(page, "subnets/192.168.2.0/24")
+    shown = review(page, "Edit subnet", {"routers": "192.168.20.1"})
+    expect(shown).to_contain_text("router 192.168.20.1 is not in 192.168.2.0/24")
+    expect(shown).not_to_contain_text("No client loses")
+    expect(shown.locator("[data-sign]")).to_contain_text(["Routers: 192.168.2.1", "Routers: 192.168.20.1"])
+    expect(shown).not_to_contain_text("192.168.2.50")
+    confirm(page)
+    go(page, "")
+    press(page, "Check now")
+    expect(page.locator("#findings")).to_contain_text("192.168.20.1")
+    pair.cellar.run("ddhcpctl config rollback")
+    expect(page.locator("main")).not_to_contain_text("192.168.20.1")
+    expect(page.locator("#findings")).to_contain_text("192.168.1.53")  # that DNS server is still off
+    expect(page.locator("#findings")).not_to_contain_text("192.168.20.1")
+
+
+def test_empty_fields_show_what_they_inherit(page):
+    go(page, f"subnets/{LAN}")
+    press(page, "Edit subnet")
+    lease_time = page.locator('[name="lease-time"]')
+    expect(page.get_by_role("textbox", name="DNS servers")).to_have_attribute("placeholder", "192.168.1.53 (global)")
+    expect(lease_time).to_have_attribute("placeholder", "7d (global)")
+    go(page, "devices")
+    press(page, "Add reservation")
+    page.get_by_label("Fixed address").fill("192.168.2.9")
+    expect(lease_time).to_have_attribute("placeholder", "10m (subnet guests)")
+
+
+def test_a_server_links_to_the_dashboard_of_its_partner(page):
+    go(page, "servers")
+    page.get_by_role("link", name="Dashboard of cellar").click()
+    expect(page).to_have_url(re.compile(f"^http://{SECOND}:8067/"))
+    expect(page.get_by_role("dialog", name="Sign in")).to_be_visible()
+
+
+@pytest.mark.parametrize("name", ["laptop", "camera"])  # the camera is reserved by its client identifier
+def test_a_device_gets_a_name_and_keeps_its_address(pair, page, name):
+    device, address = pair.residents.devices[name], pair.residents.addresses[name]
+    go(page, f"devices/{address}")
+    change(page, "Set name", {"hostname": "porch"})
+    assert (f'"{address}"' in pair.shared()) == bool(device.reserved)
+    pair.residents.rebind([device])
+    assert pair.residents.acks[name].options[c.OPT_HOSTNAME] == b"porch"
+    expect(page.locator("#reservations")).to_contain_text("porch")
+    change(page, "Set name", {"hostname": ""})
+    assert "porch" not in pair.shared()
+
+
 def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
-    client = pair.lease("tv")
+    client = pair.lease("beamer")
     pair.wait_for(f"devices/{client.id}", "'leased'")
     page.get_by_role("link", name="Devices").click()
-    page.get_by_role("link", name="tv", exact=True).click()
-    expect(review(page, "Label", {"label": "Télé du salon"})).to_contain_text('= "Télé du salon"')
+    page.get_by_label("Search devices").fill("beamer")
+    page.get_by_role("link", name="beamer", exact=True).click()
+    expect(review(page, "Label", {"label": "Télé du salon"})).to_contain_text("Label: Télé du salon")
     expect(confirm(page)).to_contain_text("Confirmed by attic, cellar")
     page.go_back()
     page.get_by_label("Search devices").fill("salon tele")
@@ -210,7 +271,7 @@ def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
 def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page):
     go(page, "settings")
     change(page, "Edit settings", {"store.history": "30d"})
-    client = pair.lease("camera")
+    client = pair.lease("webcam")
     address = dotted(client.address)
     pair.wait_for(f"past/{address}", client.id)
     pair.wait_for(f"devices/{client.id}", "'leased'")
@@ -218,9 +279,9 @@ def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page
     expect(page.locator("#history li").first).to_contain_text(client.id)
     page.get_by_label("Only leases at this time").fill("2001-01-01T00:00")
     expect(page.locator("#history")).to_contain_text("No lease found. Leases are kept for 30d")
-    go(page, "devices/camera")
+    go(page, "devices/webcam")
     expect(page.locator("#device")).to_contain_text("Raspberry")
-    expect(review(page, "Deny").locator("#affected")).to_contain_text(f"{address} camera")
+    expect(review(page, "Deny").locator("#affected")).to_contain_text(f"{address} webcam")
     pair.cellar.run("ddhcpctl config set ntp-servers=192.168.1.5")
     pair.settle()
     press(page, "Deny")
@@ -245,14 +306,14 @@ def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
     review(page, "Import reservations", {"file": file})
     expect(page.locator("#change .error")).to_contain_text("devices.csv: row 3")
     press(page, "Cancel")
-    file.write_text(f"Gerätename;MAC;IP;Büro\nprinter;{client.id};192.168.1.9;12", encoding="cp1252")
+    file.write_text(f"Gerätename;MAC;IP;Büro\nplotter;{client.id};192.168.1.9;12", encoding="cp1252")
     expect(review(page, "Import reservations", {"file": file})).to_contain_text("Columns left out: Büro")
     confirm(page)
-    expect(device_row(page, "printer")).to_contain_text("reserved")
+    expect(device_row(page, "plotter")).to_contain_text("reserved")
     pair.reboot_into(client, "192.168.1.9")
-    expect(device_row(page, "printer")).to_contain_text("leased")
+    expect(device_row(page, "plotter")).to_contain_text("leased")
     pair.wait_for("clients?search=192.168.1.9&state=leased", client.id)
-    for what, row in (("reservations", f"{client.id},192.168.1.9,printer"), ("leases", f"192.168.1.9,{client.id}")):
+    for what, row in (("reservations", f"{client.id},192.168.1.9,plotter"), ("leases", f"192.168.1.9,{client.id}")):
         with page.expect_download() as download:
             press(page, f"Export {what}")
         assert row in download.value.path().read_text()
@@ -311,7 +372,7 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     page.get_by_role("link", name="172.16.8.0/24").click()
     expect(review(page, "Delete subnet")).to_contain_text("172.16.8.221")
     confirm(page)
-    expect(page.locator("#subnets tbody tr")).to_have_count(1)
+    expect(page.locator("#subnets tbody tr")).to_have_count(5)
     assert "172.16.8" not in pair.shared()
     assert relayed_offer() is None
 
@@ -319,18 +380,18 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
 def test_a_subnet_that_follows_its_interface_is_added_edited_and_deleted(pair, page):
     prefix = "2001:db8:7::/64"
     go(page, "subnets")
-    change(page, "Add subnet", {"network": "::/64", "name": "home", "interface": "eth0"})
-    expect(page.locator("#other-subnets").get_by_role("link")).to_have_text("::/64 home")
-    pair.attic.run("ip address add 2001:db8:7::2/64 dev eth0")
+    change(page, "Add subnet", {"network": "::/64", "name": "visitors", "interface": "vlan2"})
+    expect(page.locator("#other-subnets").get_by_role("link", name="::/64 visitors")).to_be_visible()
+    pair.attic.run("ip address add 2001:db8:7::2/64 dev vlan2")
     try:
         page.get_by_role("link", name=prefix).click()
         change(page, "Edit subnet", {"lease-time": "2h"})
         assert prefix not in pair.shared()
         pair.wait_for("subnets", "'lease_time_s': 7200")
         change(page, "Delete subnet")
-        assert "::/64" not in pair.shared()
+        assert "visitors" not in pair.shared()
     finally:
-        pair.attic.run("ip address delete 2001:db8:7::2/64 dev eth0")
+        pair.attic.run("ip address delete 2001:db8:7::2/64 dev vlan2")
 
 
 def test_network_boot_follows_the_order_of_the_classes(pair, page):
@@ -432,7 +493,7 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
 def second_pair(browser, tmp_path):
     """Another pair, which a test may break: its switch, its servers, their token, and the first one's dashboard."""
     with contextlib.ExitStack() as resources:
-        switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.2.1")))
+        switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.9.1")))
         roof, garage = map(switch.host, ("roof", "garage"), SECOND_PAIR)
         printed = roof.json("ddhcp init")
         garage.run(printed["join_command"])
@@ -554,7 +615,7 @@ def test_a_read_token_sees_no_secret_and_no_control(pair, browser, pages):
 
 
 def test_each_main_action_is_a_few_keys_away(pair, page):
-    pair.wait_for("devices?search=doorbell", pair.lease("doorbell").id)
+    pair.wait_for("devices?search=toaster", pair.lease("toaster").id)
     for steps in (
         ["Check now"],
         *(["Devices", action] for action in ("Add reservation", "Deny a device")),
@@ -576,7 +637,7 @@ def test_each_main_action_is_a_few_keys_away(pair, page):
                 presses += 1
                 assert presses < MAX_KEY_PRESSES, steps
             if name != steps[-1]:
-                title = "doorbell" if name == "Search devices" else name
+                title = "toaster" if name == "Search devices" else name
                 if title != name:
                     page.keyboard.insert_text(title)
                 page.keyboard.press("Enter")
