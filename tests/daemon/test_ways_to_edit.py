@@ -15,6 +15,7 @@ from test_shared_reservations import reload
 
 from ddhcp.daemon.api.forms.fields import FORMS
 from ddhcp.daemon.links import interfaces
+from ddhcp.dhcp.constants import OPT_HOSTNAME
 from ddhcp.settings.render import example_value
 from ddhcp.settings.value_types import toml
 from support.lived_in.network import GUESTS, HOME, PREFIX, newcomer
@@ -110,6 +111,14 @@ def test_the_preview_warns_of_a_harmful_edit_once(attic, tmp_path, text, warning
     assert re.search(f"^warning: .*{warning}", attic.ctl("config", "merge", "--dry-run", str(file)), re.MULTILINE)
     assert warning in attic.ctl("config", "merge", str(file))
     assert attic.ask("config-set", values={"boot-file": "a.efi"})["warnings"] == []
+
+
+def test_a_device_gets_a_name_without_a_fixed_address(network, attic):
+    residents = network.residents
+    attic.ctl("reserve", residents.addresses["laptop"], "--name", "study", "--no-address")
+    residents.renew([residents.devices["laptop"]])
+    assert residents.acks["laptop"].options[OPT_HOSTNAME] == b"study"
+    assert [row["address"] for row in attic.ask("reservations")["shared"] if row["name"] == "study"] == [None]
 
 
 def test_a_difference_lists_only_the_changed_fields(attic):

@@ -48,6 +48,8 @@ def _settings(options: argparse.Namespace) -> Object:
 def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     """List, import, add or remove reservations, or exclude an address from allocation."""
     has_details = options.address is not None or options.subnet is not None or bool(_settings(options))
+    if options.no_address and (options.address is not None or not options.name):
+        raise CtlError("--no-address takes a name and no address: ddhcpctl reserve CLIENT --name NAME --no-address")
     if options.dry_run and options.file is None and options.subject is None:
         raise CtlError("--dry-run needs a client, or --import FILE")
     if options.subject is None:
@@ -72,7 +74,9 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     settings = _settings(options)
     # Settings alone leave a reserved address as it is, and reserve none for a device that has a dynamic one.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
-    if address is None and not has_settings:
+    if options.no_address:
+        address = None
+    elif address is None and not has_settings:
         reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
         means_ipv6 = client.duid and client.leases6
         active = [] if reserved or means_ipv6 else client.active_leases(macs)

@@ -41,6 +41,7 @@ def add_client_commands(add: AddCommand) -> None:
     reserve.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
     reserve.add_argument("address", nargs="?", metavar="ADDRESS", help="address to reserve (default: its current one)")
     reserve.add_argument("--name", help="host name to assign")
+    reserve.add_argument("--no-address", action="store_true", help="with --name: do not reserve its current address")
     reserve.add_argument("--label", metavar="TEXT", help="free text that names the device for people")
     reserve.add_argument("--subnet", metavar="NETWORK", help="only its reservation there; it can have one in each")
     reserve.add_argument(
