@@ -37,13 +37,8 @@ MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 NOT_MEASURED = "not measured"
 _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
-_WAITS = (
-    (SINGLE, "burst", "the slowest of 200 clients at once"),
-    (RELAYED, "burst", "the slowest of 200 relayed clients at once"),
-    (IPV6, "burst", "the slowest of 200 DHCPv6 clients at once"),
-    (RELAYED, "first", "a new server's first client, behind a relay"),
-    (IPV6, "first", "a new server's first DHCPv6 client"),
-)
+_WAITS = {SINGLE.name: ("burst",), RELAYED.name: ("burst", "first"), IPV6.name: ("burst", "first")}
+_PLACES = {SINGLE.name: "on one server", PAIR.name: "as a pair", RELAYED.name: "behind relays", IPV6.name: "for DHCPv6"}
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
@@ -264,24 +259,31 @@ def _details(results: Results) -> str:
     return _table(["case", "result"], rows.items())
 
 
+def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
+    found = _ratio(results, scenario, phase)
+    return found is not None and found.median < 1
+
+
+def _has_longer_wait(results: Results, scenario: Scenario, case: str) -> bool:
+    ours, theirs = (spread(_values(results, f"{scenario.name} {x}", case, "slowest_ms")) for x in (DDHCP, KEA))
+    return ours is not None and theirs is not None and ours.median > theirs.median
+
+
 def _where_kea_leads(results: Results) -> str:
-    """List the cases in which Kea's median is the better one."""
+    """Say in one sentence where Kea's median is the better one."""
     leads = []
-    for phase, what in (("acquire", "new clients"), ("renew", "renewals")):
-        slower = [
-            f"{each.title}: {_times(found.median)}"
-            for each in _DHCP
-            if (found := _ratio(results, each, phase)) and found.median < 1
-        ]
-        leads += [f"{what} per second ({'; '.join(slower)} times Kea's rate)"] * bool(slower)
-    if (ramp := _ratio(results, SINGLE, "ramp")) and ramp.median < 1:
-        leads.append(f"the first 1.5 s of a rush, which the table leaves out ({_times(ramp.median)} times Kea's rate)")
-    for each, case, what in _WAITS:
-        ours, theirs = (spread(_values(results, f"{each.name} {x}", case, "slowest_ms")) for x in (DDHCP, KEA))
-        if ours and theirs and ours.median > theirs.median:
-            leads.append(f"{what} ({theirs.median:,.0f} ms against {ours.median:,.0f} ms)")
-    lines = (textwrap.fill(f"* {lead}", _WIDTH, subsequent_indent="  ") for lead in leads)
-    return "\n".join(["Kea is ahead in:\n", *lines]) if leads else "Kea is ahead in none of the measured cases."
+    for each in _DHCP:
+        place = _PLACES.get(each.name, f'in the case "{each.title}"')
+        if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew")):
+            leads.append(place)
+        elif any(_has_longer_wait(results, each, case) for case in _WAITS.get(each.name, ())):
+            leads.append(f"to answer the first clients {place}")
+    if _has_lower_rate(results, SINGLE, "ramp"):
+        leads.append("at the start of a rush")
+    if not leads:
+        return "Kea is ahead in none of the measured cases."
+    *others, last = leads
+    return _paragraph(f"Kea is faster {', '.join(others)} and {last}." if others else f"Kea is faster {last}.")
 
 
 def _headlines(results: Results) -> str:
