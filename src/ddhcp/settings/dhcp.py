@@ -212,7 +212,8 @@ DECLINES_PER_CLIENT = Setting(
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
-    "Maximum fraction of this node's addresses withheld after DECLINEs; further DECLINEs are ignored", reloadable=True,
+    "Maximum fraction of this server's addresses withheld after DECLINEs; further DECLINEs are ignored",
+    reloadable=True,
 )  # fmt: skip
 _RATE, _COUNT = Number(0, 1e6), Integer(0, 1_000_000)
 LIMITS: dict[str, Setting[float]] = {

@@ -36,11 +36,11 @@ class _PeerDownTimer:
 
 LEAD_TIME = Setting(
     "failover.lead-time", Seconds(1, 86400), DEFAULT_LEAD_TIME_S,
-    "Longest lease granted before another server has stored it (MCLT). Must be the same on all nodes",
+    "Longest lease granted before another server has stored it (MCLT). Must be the same on all servers",
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
-    'When an unreachable peer is declared down, 30 s at least. "auto": after about two lease times, but "never" '
+    'When an unreachable partner is declared down, 30 s at least. "auto": after about two lease times, but "never" '
     'without a common client link. "never": only by `ddhcpctl peer-down NODE`',
     reloadable=True,
 )  # fmt: skip

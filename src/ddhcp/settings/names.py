@@ -72,7 +72,7 @@ def _check_server(text: str) -> None:
 
 
 FILE: Setting[str | None] = Setting(
-    "names.file", PATH, None, "File to which the host names of all nodes' clients are written", "none",
+    "names.file", PATH, None, "File to which the host names of all servers' clients are written", "none",
     example="/run/ddhcp/names/hosts", flags=("--hosts-file",),
     flag_help="write the host names of all clients in the swarm to this file",
 )  # fmt: skip
@@ -84,7 +84,7 @@ DOMAIN: Setting[str | None] = Setting(
 )  # fmt: skip
 LISTEN: Setting[tuple[str, ...]] = Setting(
     "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", _check_listen), MAX_LISTEN), (),
-    "Where this node answers DNS queries for the names of all nodes' clients; the default port is 53",
+    "Where this server answers DNS queries for the names of all servers' clients; the default port is 53",
     "none: no queries are answered", example=f"10.0.0.2:{SUGGESTED_PORT}",
 )  # fmt: skip
 FORMAT = Setting(

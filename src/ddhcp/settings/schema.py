@@ -106,28 +106,28 @@ SERVER_DUID: Setting[bytes | None] = Setting(
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
-    "IPv4 prefix to lease addresses from, /8 to /30, besides any [[subnet]]. Classic nodes share only this prefix",
+    "IPv4 prefix to lease addresses from, /8 to /30, besides any [[subnet]]. Classic servers share only this prefix",
     "the networks of the client interfaces", example="10.0.0.0/16", flags=("-N", "--network"), reloadable=True,
     flag_help="prefix to serve, /8 to /30",
 )  # fmt: skip
 BLOCK_BITS = Setting(
     "block-bits", Integer(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,
-    "Size of the address blocks, as a power of two (5 means 32 addresses). Must be the same on all nodes",
+    "Size of the address blocks, as a power of two (5 means 32 addresses). Must be the same on all servers",
     flags=("-b", "--block-bits"), flag_help="a block has 2^BITS addresses, 0 to 7",
 )  # fmt: skip
 
 NODE_NAME: Setting[str | None] = Setting(
     "name", Text("a name such as roof-west", "NAME", check_node_name), None,
-    "Node name shown in logs, ddhcpctl and the dashboard", "the machine's host name",
+    "Server name shown in logs, ddhcpctl and the dashboard", "the machine's host name",
     example="roof-west", flags=("--name",), reloadable=True,
-    flag_help="node name shown in logs, ddhcpctl and the dashboard",
+    flag_help="server name shown in logs, ddhcpctl and the dashboard",
 )  # fmt: skip
 
 # --- claiming ---------------------------------------------------------------------------------------
 
 TENTATIVE_TIMEOUT = Setting(
     "claiming.tentative-timeout", Seconds(core.MIN_TENTATIVE_TIMEOUT_S, core.MAX_BLOCK_TIMEOUT_S - 1),
-    core.DEFAULT_TENTATIVE_TIMEOUT_S, "How long to wait for peers' objections before claiming an address block",
+    core.DEFAULT_TENTATIVE_TIMEOUT_S, "How long to wait for other servers' objections before claiming an address block",
     flags=("-t", "--tentative-timeout"), reloadable=True,
     flag_help="time to wait for peers' objections before claiming an address block, 2 or more",
 )  # fmt: skip
@@ -149,7 +149,7 @@ SPARE_LEASES = Setting(
 )  # fmt: skip
 PREFER_AVAILABILITY = Setting(
     "claiming.prefer-availability", BOOLEAN, False,
-    "Claim any free address block even while a peer is unreachable. Fewer clients wait, but a partition can cause "
+    "Claim any free address block even while a server is unreachable. Fewer clients wait, but a partition can cause "
     "duplicate addresses",
     reloadable=True,
 )  # fmt: skip
@@ -160,7 +160,7 @@ MAX_NEW_BLOCKS = Setting(
 )  # fmt: skip
 LEARNING_PHASE = Setting(
     "claiming.learning-phase", BOOLEAN, True,
-    "At startup, learn which address blocks peers own before claiming any",
+    "At startup, learn which address blocks other servers own before claiming any",
     flags=("-L", "--no-learning"), flag_value=False, flag_help="skip the learning phase at startup",
 )  # fmt: skip
 
@@ -168,13 +168,13 @@ LEARNING_PHASE = Setting(
 
 KEY_FILE: Setting[str | None] = Setting(
     "swarm.key-file", PATH, None,
-    "File with the key that authenticates peers, or a directory of keys, of which the last by name signs",
-    "none: peers are not authenticated", example="/etc/ddhcp/keys", flags=("--key-file",),
+    "File with the key that authenticates servers, or a directory of keys, of which the last by name signs",
+    "none: servers are not authenticated", example="/etc/ddhcp/keys", flags=("--key-file",),
     flag_help="shared key for authenticating peers, or a directory of keys (default: none)",
 )  # fmt: skip
 KEY_MODE = Setting(
     "swarm.key-mode", Choice("strict", "mixed"), "strict",
-    '"strict" accepts only authenticated peers; "mixed" also accepts others, to roll out a key',
+    '"strict" accepts only authenticated servers; "mixed" also accepts others, to roll out a key',
     flags=("--key-mode",), reloadable=True,
     flag_help="accept only authenticated peers (strict), or others too (mixed)",
 )  # fmt: skip
@@ -187,7 +187,8 @@ PEERS: Setting[tuple[str, ...]] = Setting(
 )  # fmt: skip
 ROUTED_PORT = Setting(
     "swarm.routed-port", Integer(0, 65535, "PORT"), 1236,
-    "UDP port for routed peers, open on nodes with a key and without etcd; 0 closes it. Must be the same on all nodes",
+    "UDP port for partners in other networks, open on servers with a key and without etcd; 0 closes it. "
+    "Must be the same on all servers",
 )  # fmt: skip
 REPLICAS = Setting(
     "swarm.replicas", Integer(0, core.MAX_REPLICAS), core.DEFAULT_REPLICAS,
@@ -203,7 +204,7 @@ REPLICAS_BEFORE_ACK = Setting(
 
 SHARE_CLIENTS = Setting(
     "swarm.share-clients", BOOLEAN, True,
-    "Let peers list this node's leases. Without a key, any host on the server link can list them",
+    "Let other servers list this server's leases. Without a key, any host on the server link can list them",
     reloadable=True,
 )  # fmt: skip
 
@@ -216,7 +217,7 @@ SHARED_CONFIG = Setting(
 WAIT_FOR_POLICY = Setting(
     "swarm.wait-for-policy", BOOLEAN, False,
     "Serve a client interface only while a subnet, a range or `network` is configured for its network. A new or "
-    "restored node then serves nothing until it has the shared configuration",
+    "restored server then serves nothing until it has the shared configuration",
     reloadable=True,
 )  # fmt: skip
 SHARED_RESERVATIONS = Setting(
@@ -236,7 +237,7 @@ REGISTRY_ENDPOINTS: Setting[tuple[str, ...]] = Setting(
 )  # fmt: skip
 REGISTRY_ADDRESS: Setting[str | None] = Setting(
     "registry.address", Text("an IPv4 or IPv6 address", "ADDRESS", check_address), None,
-    "Address at which peers reach this server",
+    "Address at which other servers reach this server",
     "the source address from which etcd was first reached",
     example="10.1.0.1",
 )  # fmt: skip
@@ -275,7 +276,7 @@ HOOK: Setting[str | None] = Setting(
 )  # fmt: skip
 HOOK_EVENTS = Setting(
     "hook.events", ListOf(Choice(*EVENT_NAMES, metavar="EVENT"), len(EVENT_NAMES)), (),
-    "Further events that run the hook command: about findings, address blocks, peers and DHCPv6 leases",
+    "Further events that run the hook command: about findings, address blocks, other servers and DHCPv6 leases",
     "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
     flag_help=f"additional event that runs the hook; repeatable: {', '.join(EVENT_NAMES)}",
 )  # fmt: skip
@@ -400,7 +401,7 @@ LOG_LEVEL = Setting(
 # The TOML tables in documentation order, with their descriptions.
 TABLES = {
     "": "",
-    "claiming": "How this node claims address blocks of the pool.",
+    "claiming": "How this server claims address blocks of the pool.",
     "swarm": "Peer authentication, lease replication and shared data.",
     "failover": "Lease limits and takeover while a peer is unreachable.",
     "registry": "Claiming address blocks in etcd, for servers that share no multicast link.",
