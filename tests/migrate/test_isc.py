@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from imported import NOW, imported, read_model
+from imported import NOW, Imported, imported, read_model
 
 from ddhcp.migrate.model import ImportFailed
 
@@ -351,3 +351,14 @@ lease 10.2.0.14 { ends 5 2027/01/
     assert found["10.2.0.11"].ends_at is None
     assert found["10.2.0.12"].ends_at == NOW
     assert found["10.2.0.13"].is_declined
+
+
+@pytest.mark.parametrize(
+    ("line", "sent"), [("", "10.0.255.255"), ("option broadcast-address 10.0.0.255;", "10.0.0.255")]
+)
+def test_the_broadcast_address_beside_another_mask(tmp_path: Path, line: str, sent: str) -> None:
+    body = f"range 10.0.0.9 10.0.0.99; option subnet-mask 255.255.0.0; {line}"
+    result = Imported(
+        tmp_path, {"dhcpd.conf": f"subnet 10.0.0.0 netmask 255.255.255.0 {{ {body} }}"}, "eth0 10.0.0.1/24"
+    )
+    assert result.offered_options()["broadcast-address"] == sent

@@ -205,6 +205,9 @@ class Levels4(Levels[Subnet]):
 
     def _with_defaults(self, profile: Profile, subnet: Subnet) -> Profile:
         derived = derived_options(subnet)
+        has_broadcast = any(rule.key == BROADCAST_ADDRESS for scope in subnet.scopes for rule in scope)
+        if has_broadcast and profile.get(SUBNET_MASK) != derived[SUBNET_MASK]:
+            del derived[BROADCAST_ADDRESS]  # ddhcp's default would follow the mask
         given = {key: value for key, value in profile.items() if value != derived.get(key)}
         return {ROUTERS: None, DNS_SERVERS: None} | given  # else ddhcp would supply defaults
 

@@ -95,6 +95,26 @@ def test_a_global_broadcast_address_applies_in_a_subnet_that_it_fits(configured,
     assert offer.message.options[28] == address(sent).to_bytes(4, "big")
 
 
+@pytest.mark.parametrize("is_of_host", [False, True], ids=["subnet", "reservation"])
+@pytest.mark.parametrize(
+    ("configured", "sent"),
+    [
+        ({1: "255.255.0.0"}, "10.0.255.255"),
+        ({1: "255.255.255.128"}, None),
+        ({1: "255.255.255.255"}, "10.0.0.255"),
+        ({1: "255.255.0.0", 28: "10.0.0.255"}, "10.0.0.255"),
+    ],
+)
+def test_the_default_broadcast_address_fits_the_mask_of_the_reply(is_of_host, configured, sent):
+    profile = Profile(options={code: address(text).to_bytes(4, "big") for code, text in configured.items()})
+    subnet = Subnet(Network(address("10.0.0.0"), 24), profile=Profile() if is_of_host else profile)
+    request = discover(o55=bytes((1, 28)))
+    hosts = (Reservation((request.chaddr[:6],), profile=profile),) if is_of_host else ()
+    options = Segment(Policy(subnets=(subnet,), reservations=hosts)).ask(request, wait_s=3).message.options
+    assert options[1] == profile.options[1]
+    assert options.get(28) == (sent and address(sent).to_bytes(4, "big"))
+
+
 @pytest.mark.parametrize("hostname", [b"rom", b"rom\0"])
 def test_boot_options_end_in_one_nul(hostname):
     segment = Segment(options={66: b"tftp", 67: b"ipxe.efi"})

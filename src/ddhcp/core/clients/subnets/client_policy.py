@@ -25,7 +25,7 @@ from ...state.lease import Lease
 from ...state.relation import has_hardware
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
-from .network_options import HOST_MASK, addresses_in, network_options, own_address
+from .network_options import FROM_NETWORK, HOST_MASK, addresses_in, default_broadcast, network_options, own_address
 from .subnet_selection import SubnetSelector
 
 MAX_CACHED: Final = 4096  # cached policies, beside two for each scope
@@ -287,13 +287,8 @@ class PolicyResolver(Component):
         layers += [subnet.profile] if subnet is not None else []
         layers += [each.profile for each in classes]
         layers += [reservation.profile] if reservation is not None else []
-        options = {code: option.value for code, option in self._options(link, scope, network).items()}
-        forced: set[int] = set()
-        for layer in layers:
-            options.update(layer.options)
-            if layer.v6only_wait_s is not None:
-                options[c.OPT_IPV6_ONLY] = layer.v6only_wait_s.to_bytes(4, "big")
-            forced |= layer.forced
+        options = _overlaid(self._options(link, scope, network), layers, network)
+        forced = {code for layer in layers for code in layer.forced}
         if reservation is not None and reservation.hostname:
             options[c.OPT_HOSTNAME] = reservation.hostname
             forced.add(c.OPT_HOSTNAME)
@@ -328,6 +323,18 @@ class PolicyResolver(Component):
             t1_s=most_specific(layers, "renewal_time_s", None) or 0,
             t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
         )
+
+
+def _overlaid(of_network: Mapping[int, GivenOption], layers: list[Profile], network: Network) -> dict[int, bytes]:
+    """Apply the layers to a network's options. The default broadcast address follows the resulting mask."""
+    options = {code: option.value for code, option in of_network.items()}
+    for layer in layers:
+        options.update(layer.options)
+        if layer.v6only_wait_s is not None:
+            options[c.OPT_IPV6_ONLY] = layer.v6only_wait_s.to_bytes(4, "big")
+    if of_network[c.OPT_BROADCAST].because == FROM_NETWORK and all(c.OPT_BROADCAST not in x.options for x in layers):
+        options[c.OPT_BROADCAST] = default_broadcast(network, options[c.OPT_SUBNET_MASK])
+    return options
 
 
 def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:

@@ -13,7 +13,7 @@ from ...views import GivenOption
 
 DEFAULT = "default: "  # prefix of the origin text of a derived option
 HOST_MASK = b"\xff" * 4
-_FROM_NETWORK = "follows from the network"
+FROM_NETWORK = "follows from the network"
 _ROUTES = frozenset((c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES))
 
 
@@ -31,8 +31,8 @@ def network_options(
     meant for another network, so they are not filtered.
     """
     found = {
-        c.OPT_SUBNET_MASK: GivenOption(_mask(network), _FROM_NETWORK),
-        c.OPT_BROADCAST: GivenOption(_bytes([network.last]), _FROM_NETWORK),
+        c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),
+        c.OPT_BROADCAST: GivenOption(_bytes([network.last]), FROM_NETWORK),
     }
     given = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
     if not is_only_one:
@@ -68,6 +68,18 @@ def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[
     replaced = [c.OPT_SUBNET_MASK] if mask and mask != _mask(network) else []
     is_foreign = broadcast and broadcast != HOST_MASK and int.from_bytes(broadcast, "big") not in network
     return [*replaced, c.OPT_BROADCAST] if is_foreign else replaced
+
+
+def default_broadcast(network: Network, mask: bytes) -> bytes:
+    """Return option 28 for the clients in ``network`` that get this mask; b"" if it depends on their address.
+
+    A host mask defines no broadcast address, so the network's applies.
+    """
+    if mask == HOST_MASK or len(mask) != len(HOST_MASK):
+        return _bytes([network.last])
+    host_bits = ~int.from_bytes(mask, "big") & c.BROADCAST_ADDRESS
+    broadcast = network.prefix | host_bits
+    return _bytes([broadcast]) if broadcast == network.last | host_bits else b""
 
 
 def _mask(network: Network) -> bytes:
