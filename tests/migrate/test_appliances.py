@@ -259,6 +259,11 @@ def test_windows_scopes(tmp_path: Path) -> None:
     assert {"scope 10.0.1.0", "2001:db8::", "policy condition Fqdn *.example"} <= named
 
 
+def test_windows_stays_off_after_a_reboot(tmp_path: Path) -> None:
+    (commands,) = (x for x in run(tmp_path, WINDOWS).model.next_steps.values() if "Stop-Service DHCPServer" in x)
+    assert "Set-Service DHCPServer -StartupType Disabled" in commands
+
+
 def test_windows_policies_and_filters(tmp_path: Path) -> None:
     result = run(tmp_path, WINDOWS)
     phone = result.offered_options({60: b"phone 7"}, mac="02:00:77:00:00:01")
@@ -333,6 +338,20 @@ def test_routeros_static_leases(tmp_path: Path) -> None:
     assert result.offered_options(mac=LAPTOP, interface="eth1")["address"] == "10.0.1.22"
     assert not result.offered_options(mac="02:00:5e:10:00:23")
     assert last_byte(result.offered_options(mac="02:00:5e:10:00:24")) >= 200
+
+
+@pytest.mark.parametrize(("disabled", "resolver"), [("no", "10.0.0.254"), ("yes", None)])
+def test_routeros_address_on_a_bridge_port(tmp_path: Path, disabled: str, resolver: str | None) -> None:
+    text = ROUTEROS.replace('254/24 interface="a bridge"', "254/24 interface=ether3")
+    text += f'/interface bridge port\nadd bridge="a bridge" disabled={disabled} interface=ether3 comment={SECRET}\n'
+    result = run(tmp_path, text)
+    assert told(result.offered_options(), "routers", "dns-servers") == ["10.0.0.254", resolver]
+    assert "bridge port" not in result.text
+
+
+def test_routeros_host_mask_makes_no_client_the_broadcast_address(tmp_path: Path) -> None:
+    offer = run(tmp_path, ROUTEROS.replace("domain=office.example", "netmask=32")).offered_options()
+    assert told(offer, "subnet-mask", "broadcast-address") == ["255.255.255.255", "10.0.0.255"]
 
 
 def test_routeros_6_has_other_defaults(tmp_path: Path) -> None:

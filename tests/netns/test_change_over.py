@@ -63,7 +63,8 @@ def test_a_running_network_moves_to_a_pair_and_no_device_changes_its_address(swi
         first.command(f"timeout {TIMEOUT_S} {INIT} 2>&1"), stdin=terminal, stdout=subprocess.PIPE, text=True
     )
     assert init.stdout is not None
-    assert any("Ready to take over 21 active leases" in line for line in init.stdout)
+    progress = next(line for line in init.stdout if line.startswith(("Converting", "Ready to")))
+    assert "Ready to take over 21 active leases" in progress
     assert switch.lease(late)
     before = [client.address for client in early + late]
     first.run(f"sed -i /^dhcp-range/d /etc/dnsmasq.conf; {STOP}; dnsmasq")

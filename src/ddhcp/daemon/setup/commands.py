@@ -255,7 +255,8 @@ class _Setup:
         switches.provide_certificate(instance, link, local)
         if instance.config.exists() and not instance.unfinished.exists():
             write_file(instance.file("toml.old"), instance.config.read_bytes())
-            dialogue.say(f"Converting {instance.config}; the original is {instance.file('toml.old')}.")
+            if self._change_over is None:  # else the import has just written the file
+                dialogue.say(f"Converting {instance.config}; the original is {instance.file('toml.old')}.")
         write_file(instance.unfinished, policy.encode())
         self._write_secrets(local, secret)
         earlier.hand_over(instance)

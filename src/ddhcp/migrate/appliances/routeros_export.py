@@ -18,7 +18,7 @@ SERVERS, NETWORKS, LEASES = "ip dhcp-server", "ip dhcp-server network", "ip dhcp
 OPTIONS, OPTION_SETS = "ip dhcp-server option", "ip dhcp-server option sets"
 MATCHERS, VENDOR_CLASSES = "ip dhcp-server matcher", "ip dhcp-server vendor-class-id"
 DNS, NTP = "ip dns", "system ntp client"
-_POOLS, _ADDRESSES = "ip pool", "ip address"
+_POOLS, _ADDRESSES, _BRIDGE_PORTS = "ip pool", "ip address", "interface bridge port"
 _LISTS = (SERVERS, NETWORKS, LEASES, OPTIONS, OPTION_SETS, MATCHERS, VENDOR_CLASSES, _POOLS, _ADDRESSES)
 _STAYING = {
     "ipv6 dhcp-server": STAYS_IPV6,
@@ -38,6 +38,7 @@ class Export:
         self.entries: dict[str, list[Record]] = defaultdict(list)
         self.settings = {menu: Record(menu, Location("")) for menu in (DNS, NTP)}
         self._named: dict[tuple[str, str], Record] = {}
+        self._bridges: dict[str, str] = {}  # by port
 
     def read(self, text: str, name: str) -> None:
         """Read an export of the router, or of some of its menus. Raises :class:`ImportFailed`."""
@@ -55,6 +56,9 @@ class Export:
         elif menu in _STAYING:
             if command.verb == "add" and not record.is_on("disabled"):
                 self._context.note(record, f"/{menu}", _STAYING[menu], Severity.OPERATION)
+        elif menu == _BRIDGE_PORTS:
+            if command.verb == "add" and not record.is_on("disabled"):
+                self._bridges[record.text("interface")] = record.text("bridge")
         elif menu in _LISTS and command.verb == "add":
             self._add(command)
         elif self._may_change_dhcp(command):
@@ -89,10 +93,11 @@ class Export:
         return self._named[menu, name]
 
     def addresses(self, interface: str) -> list[IPv4Interface]:
-        """Return the router's addresses on an interface."""
+        """Return the router's addresses on an interface. A bridge also has those of its ports."""
         found = []
         for each in self.entries[_ADDRESSES]:
-            if each.text("interface") == interface:
+            holder = each.text("interface")
+            if interface in (holder, self._bridges.get(holder)):
                 with contextlib.suppress(ValueError):  # what depends on the address is reported
                     found.append(IPv4Interface("/".join(filter(None, map(each.text, ("address", "netmask"))))))
         return found

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
-from ..options import BROADCAST_ADDRESS, DNS_SERVERS, DOMAIN_NAME, ROUTERS, SUBNET_MASK, is_address, option_rule
+from ..options import DNS_SERVERS, DOMAIN_NAME, ROUTERS, SUBNET_MASK, is_address, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, BROADCAST, NEXT_SERVER, AlwaysSend, Rule
 from .context import Context
@@ -63,7 +63,7 @@ class RouterOptions:
         context, record, around = self._context, network.record, network.around(address)
         rules = self._implied(network, own)
         if network.length:
-            rules += (Rule(SUBNET_MASK, around.netmask.packed), Rule(BROADCAST_ADDRESS, around[-1].packed))
+            rules.append(Rule(SUBNET_MASK, around.netmask.packed))
         for key, code in _ADDRESS_LISTS.items():
             with context.reporting(record, key):
                 if addresses := _addresses(record, key):

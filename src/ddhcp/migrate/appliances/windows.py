@@ -43,7 +43,11 @@ def read(root: Record, context: Context) -> None:
         context.note(each, each.text("Prefix") or "DHCPv6 options", cause, Severity.SERVICE)
     context.note(server, "", f"Windows registers clients in DNS by default; {DYNAMIC_DNS}", Severity.OPERATION)
     step = "At the switch, run this on the old server, stop its failover partner too, and import the new export:"
-    model.next_steps[step] = ["Export-DhcpServer -Leases -Force -File C:\\dhcp.xml", "Stop-Service DHCPServer"]
+    model.next_steps[step] = [
+        "Export-DhcpServer -Leases -Force -File C:\\dhcp.xml",
+        "Stop-Service DHCPServer",
+        "Set-Service DHCPServer -StartupType Disabled",
+    ]
 
 
 class _Server:
