@@ -125,11 +125,14 @@ def test_the_cache_keeps_what_is_in_force():
     assert parse("subnet", "7") is parsed[7]()
 
 
-def test_a_large_cycle_is_collected_although_few_objects_are_new():
+@pytest.mark.parametrize(
+    "make", [lambda: b"x" * 2 * RECLAIM_AFTER_BYTES, lambda: [object() for _ in range(600_000)]], ids=["large", "many"]
+)
+def test_an_old_cycle_is_collected_once_it_holds_much(make):
     garbage = Garbage()
     garbage.watch()
     request = Deferred()
-    request.settle((request, b"x" * 2 * RECLAIM_AFTER_BYTES))
+    request.settle((request, make()))
     gc.collect(1)  # as long work ages it
     left = weakref.ref(request)
     del request

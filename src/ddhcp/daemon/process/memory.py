@@ -6,12 +6,14 @@ import contextlib
 import ctypes
 import gc
 import os
+import sys
 from pathlib import Path
 
 from ...system import libc
 
 GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
 RECLAIM_AFTER_BYTES = 32 << 20  # of growth; a full collection pauses the daemon, so it must be rare
+RECLAIM_AFTER_OBJECTS = 400_000  # about as much; they first fill the gaps that a collection has left, without growth
 
 
 def settle_heap() -> None:
@@ -29,16 +31,17 @@ def settle_heap() -> None:
 class Garbage:
     """Collects by the size of the process.
 
-    Python collects by the number of new objects, so the few cycles that hold a refused request or a former
+    Python rarely collects old objects, so the few cycles that hold a refused request or a former
     configuration could pile up without end.
     """
 
     def __init__(self) -> None:
         self._least_bytes: int | None = None  # since the last collection
+        self._objects = 0  # after it
 
     def watch(self) -> None:
         """Measure growth from the present size."""
-        self._least_bytes = _resident_bytes()
+        self._least_bytes, self._objects = _resident_bytes(), sys.getallocatedblocks()
 
     def reclaim(self) -> None:
         """Collect if the process has grown much. Call from any thread, before work that may take much memory."""
@@ -46,7 +49,8 @@ class Garbage:
             return
         resident = _resident_bytes()
         self._least_bytes = min(self._least_bytes, resident)
-        if resident - self._least_bytes > RECLAIM_AFTER_BYTES:
+        new_objects = sys.getallocatedblocks() - self._objects
+        if resident - self._least_bytes > RECLAIM_AFTER_BYTES or new_objects > RECLAIM_AFTER_OBJECTS:
             gc.collect()
             _trim()
             self.watch()
