@@ -179,7 +179,17 @@ class Levels4(Levels[Subnet]):
         for host in hosts:
             _extract_hostname(host)
         super().__init__(model, subnets, hosts)
+        self._keep_broadcast_addresses()
         self._report_reserved_routers()
+
+    def _keep_broadcast_addresses(self) -> None:
+        """Write out the old server's option 28 where a client may get another mask, which ddhcp's default follows."""
+        overrides = (*self.hosts.values(), *(each.profile for each in self.classes))
+        is_mask_overridden = any(SUBNET_MASK in each for each in overrides)
+        for subnet, profile in self.subnets.items():
+            was_sent = any(rule.key == BROADCAST_ADDRESS for scope in subnet.scopes for rule in scope)
+            if was_sent and (is_mask_overridden or SUBNET_MASK in profile):
+                profile.setdefault(BROADCAST_ADDRESS, derived_options(subnet)[BROADCAST_ADDRESS])
 
     def _evaluate(self, subnet: Subnet, host: Host | None) -> Parameters:
         return evaluate(self._model, subnet, host)
@@ -205,9 +215,6 @@ class Levels4(Levels[Subnet]):
 
     def _with_defaults(self, profile: Profile, subnet: Subnet) -> Profile:
         derived = derived_options(subnet)
-        has_broadcast = any(rule.key == BROADCAST_ADDRESS for scope in subnet.scopes for rule in scope)
-        if has_broadcast and profile.get(SUBNET_MASK) != derived[SUBNET_MASK]:
-            del derived[BROADCAST_ADDRESS]  # ddhcp's default would follow the mask
         given = {key: value for key, value in profile.items() if value != derived.get(key)}
         return {ROUTERS: None, DNS_SERVERS: None} | given  # else ddhcp would supply defaults
 

@@ -10,6 +10,7 @@ from ..host_network import HostNetwork
 from ..model import ImportModel, Pool, Subnet
 from ..options import (
     BOOT_FILE_NAME,
+    BROADCAST_ADDRESS,
     DNS_SERVERS,
     DOMAIN_NAME,
     LEASE_TIME,
@@ -129,6 +130,7 @@ class SubnetBuilder:
                 Pool(each.location, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
             )
         defaults = [Rule(code, OWN_ADDRESS.packed) for code in (ROUTERS, DNS_SERVERS)[: 1 + service.has_dns]]
+        defaults.append(Rule(BROADCAST_ADDRESS, subnet.network[-1].packed))
         settings = [Tagged(subnet.location, [], defaults, has_own_address=True), *service.options]
         options = [self._with_own_address(each, network) for each in settings]
         subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else 0)
