@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from support.machine import Machine, NoInit, run
+from support.machine import PATH, Machine, NoInit, run
 from support.receivers import MailServer, WebServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -34,6 +34,7 @@ DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources a
 DASHBOARD += "print(r.files('ddhcp').joinpath('daemon/http/static/index.html').read_text()[:15])"
 UNIT = "/etc/systemd/system/ddhcp@.service"
 SOURCES = ("src", "packaging", "setup.py", "pyproject.toml", "README.md", "LICENSE")
+LAST_RELEASE = "e2968623"
 
 
 @pytest.fixture
@@ -45,7 +46,7 @@ def machine(isolated: None, tmp_path: Path) -> Iterator[Machine]:
     made.close()
 
 
-def install(machine: Machine, directory: Path, command: str) -> None:
+def install(machine: Machine, directory: Path, command: str, **variables: str) -> None:
     """Run an installation command without a network."""
     wheels = ROOT / "build" / "wheels"
     assert wheels.is_dir(), "no wheels of what ddhcp needs; make test-all fetches them"
@@ -54,36 +55,56 @@ def install(machine: Machine, directory: Path, command: str) -> None:
         "UV_PYTHON": "/usr/bin/python3", "PIPX_DEFAULT_PYTHON": "/usr/bin/python3",
         "UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_NO_CONFIG": "1", "UV_NO_CACHE": "1",
     }  # fmt: skip
-    settings = [f"{name}={value}" for name, value in environment.items()]
+    settings = [f"{name}={value}" for name, value in (environment | variables).items()]
     machine.run("env", "-C", str(directory), *settings, "sh", "-c", command)
 
 
-def test_the_readme_installs_a_checkout_with_dashboard_unit_and_alerts(machine: Machine) -> None:
+def commands_under(page: str, heading: str) -> list[str]:
+    """Return the blocks of commands in one section of a how-to."""
+    section = PAGE.with_name(page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+
+
+def make_clone(machine: Machine, checkout: Path) -> None:
+    """Clone a repository with two commits: the last release, and the working tree."""
+    origin = machine.path("/root/origin")
+    git = ("git", "-C", str(origin), "-c", "user.name=test", "-c", "user.email=test@example.org")
+    run("git", "init", str(origin))
+    run("git", "-C", str(ROOT), "archive", f"--output={origin}.tar", LAST_RELEASE, *SOURCES)
+    run("tar", "-C", str(origin), "-xf", f"{origin}.tar")
+    run(*git, "add", ".")
+    run(*git, "commit", "-m", "The last release")
+    run(*git, f"--work-tree={ROOT}", "add", "--all", *SOURCES)
+    run(*git, "commit", "-m", "The working tree")
+    machine.run("git", "clone", "/root/origin", str(checkout))
+
+
+def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(machine: Machine) -> None:
     (command,) = re.findall(r"^.*\bpipx install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
-    checkout = Path("/tmp/checkout")
-    machine.run("mkdir", str(checkout))
-    machine.run("env", "-C", str(ROOT), "cp", "-R", *SOURCES, str(checkout))
+    checkout = Path("/root/ddhcp")
+    make_clone(machine, checkout)
     install(machine, checkout, command)
     program = "/usr/local/bin/ddhcp"
     assert machine.run(program, "--version").endswith("(pure Python)\n")
     machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
     machine.run("/usr/local/bin/ddhcp-install")
     assert machine.path(UNIT).exists()
+    machine.run("/usr/local/bin/ddhcp-install", "--remove")  # the README leaves the unit to `ddhcp init`
 
-    run("ip", "link", "add", "alerts0", "up", "type", "veth", "peer", "name", "alerts1")
-    run("ip", "link", "set", "alerts1", "up")
-    run("ip", "address", "add", "192.168.9.2/24", "dev", "alerts0")
     try:
         machine.boot()
-        with closing(WebServer()) as web, closing(MailServer()) as mail:
-            urls = ("--notify", f"http://{web.address}", "--notify", f"{mail.url}&to=admin@example.org")
-            assert "ddhcp@lan" in machine.run(program, "init", "-c", "alerts0", "--dns", "192.168.9.2", *urls)
-            machine.run("/usr/local/bin/ddhcpctl", "test-alert")
-        assert len(web.received) == len(mail.received) == 1
     except NoInit as problem:
         warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
-    finally:
-        run("ip", "link", "delete", "alerts0")
+        return
+    programs = str(Path(sys.executable).parent)
+    variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "PARTNER_PROGRAMS": programs, "INSTALL": command}
+    variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
+    variables["UNINSTALL"], variables["RETIRE"], variables["PURGE"] = commands_under("install.md", "Uninstall")
+    (variables["REPLACE"],) = commands_under("two-servers.md", "Replace a server")
+    with closing(WebServer()) as web, closing(MailServer()) as mail:
+        variables["NOTIFY"] = f"--notify http://{web.address} --notify {mail.url}&to=admin@example.org"
+        install(machine, ROOT, "bash -eux tests/packaging/life_cycle.sh", **variables)
+    assert len(web.received) == len(mail.received) == 1
 
 
 def test_the_package_installs_the_compiled_build_with_http(machine: Machine) -> None:

@@ -1,0 +1,84 @@
+# The life of a server that pipx has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
+#   INSTALL, UPGRADE, ...   the manual's commands
+#   NOTIFY                  flags of ddhcp init for alerts
+#   PARTNER_PROGRAMS        the second server's own installation, which stays as it is
+. "$ROOT/tests/docs/pair.sh"
+trap 'ip link delete eth0' EXIT
+# Removing /etc/ddhcp here would also detach what the second machine has mounted on it.
+second sh -ec 'cp -a /etc /run/etc; mount --bind /run/etc /etc'
+PS4='+ $SECONDS s: '
+hostname attic
+cd /root/ddhcp
+unset PYTHONDONTWRITEBYTECODE PYTHONPYCACHEPREFIX  # the service cannot cache its own bytecode
+
+partner() { second env PYTHONPYCACHEPREFIX=/run/bytecode PATH="$PARTNER_PROGRAMS:$PATH" "$@"; }
+reports() { "$1" ddhcpctl status --json | python3 -c "import json, sys; s = json.load(sys.stdin); sys.exit(not ($2))"; }
+address_of() { MAC=02:00:5e:10:00:$1 lease eth0 | grep -E '^(ip|router|dns)='; }
+
+# With only the server 192.168.1.$1 in reach, the laptop has what dnsmasq gave it, and a new device gets another address.
+serves_alone() {
+    for port in 0 $((4 - $1)); do outside bridge link set dev "$port-eth0" isolated on; done
+    [ "$(address_of 01)" = "$LAPTOP" ]
+    DEVICES=$((DEVICES + 1))
+    address_of $DEVICES | grep ^ip= >>/root/leased
+    [ -z "$(sort /root/leased | uniq -d)" ]
+    for port in 0 $((4 - $1)); do outside bridge link set dev "$port-eth0" isolated off; done
+}
+
+: Migrate from dnsmasq, with alerts
+cat >/etc/dnsmasq.conf <<END
+port=0
+no-ping
+interface=eth0
+dhcp-range=192.168.1.20,192.168.1.250,1h
+dhcp-option=option:router,192.168.1.1
+dhcp-option=option:dns-server,192.168.1.1
+dhcp-leasefile=/root/dnsmasq.leases
+END
+printf '[Service]\nExecStart=%s -k -C /etc/dnsmasq.conf\n[Install]\nWantedBy=multi-user.target\n' \
+    "$(command -v dnsmasq)" >/etc/systemd/system/dnsmasq.service
+systemctl enable --now dnsmasq
+LAPTOP=$(address_of 01)
+DEVICES=10
+grep ^ip= <<<"$LAPTOP" >/root/leased
+ddhcp init --yes --from /etc/dnsmasq.conf $NOTIFY
+systemctl is-enabled ddhcp@lan
+[ "$(systemctl is-active dnsmasq)" = inactive ]
+ddhcpctl test-alert
+partner $(ddhcp init --notify none --json | field join_command)
+serves_alone 2
+
+: Replace the dead server by one with its name and address
+eventually reports env 's["stop"]["safe"]'
+systemctl kill --signal=KILL ddhcp@lan
+systemctl disable --now ddhcp@lan
+rm -r /etc/ddhcp /var/lib/ddhcp /etc/systemd/system/ddhcp@.service
+systemctl daemon-reload
+eventually reports partner 's["redundancy"]["peers"][0]["state"] == "unreachable"'
+JOIN=$(partner sh -ec "$REPLACE" | grep -o 'ddhcp join .*')
+$JOIN
+systemctl is-enabled ddhcp@lan
+serves_alone 2
+
+: Uninstall
+sh -ec "$UNINSTALL"
+partner sh -ec "$RETIRE"
+serves_alone 3
+reports partner 'not s["redundancy"]["peers"]'
+[ -s /var/lib/ddhcp/lan/leases.sqlite ]
+sh -ec "$PURGE"
+[ -z "$(find /etc /opt/pipx/venvs /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]
+
+: Install the last release, and upgrade
+git clean -qfdx
+git reset -q --hard HEAD~
+sh -ec "$INSTALL"
+$JOIN
+reports env 's["version"] == "0.5.0"'
+serves_alone 2
+sh -ec "$UPGRADE"
+sh -ec "$RESTART"
+reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
+eventually has_partner env
+serves_alone 2
+diff -rq --exclude=__pycache__ src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
