@@ -30,7 +30,7 @@ def test_every_path_is_documented_and_no_other() -> None:
 def test_every_command_is_documented_and_no_other() -> None:
     documented = {
         name
-        for commands in re.findall(r"^\| `[^|]+ \| [A-Z, ]+ \| ([^|]*) \|", TEXT, re.MULTILINE)
+        for commands in re.findall(r"^\| (?:`[^|]+ \| [A-Z, ]+ |\| )\| ([^|]*) \|", TEXT, re.MULTILINE)
         for name in re.findall(r"`([a-z-]+)`", commands)
     }
     api = Api(cast(Node, None), cast(Host, None), RecentEvents())
