@@ -138,6 +138,8 @@ def test_names_do_not_return_to_a_former_prefix_after_a_restart(servers: int) ->
     registered = tuple(lan.nodes[0]._components.dhcp6.registrations.by_slot.values())
     lan.set_prefixes({"2001:db8:2::": (9e9, 9e9)})
     (new,) = laptop.renew()
+    lan.run_for(15)
+    assert laptop.renew() == [new]  # shows that the client has given up its former address
     lan.start(0)
     lan.feed(0, e.RestoreRegistrations(registered))
     names = Names(lan, 0)
