@@ -100,10 +100,10 @@ def reads_leases(pair: KeyedPair) -> bool:
 
 
 ATTACKS: dict[str, Callable[[KeyedPair], bool]] = {
-    "takes a block that another node owns": takes_a_block,
-    "stops a node from allocating in its block": stops_leasing,
+    "takes a block that another server owns": takes_a_block,
+    "stops a server from allocating in its block": stops_leasing,
     "ends a client's lease": ends_a_lease,
-    "creates leases for fake clients in a node's block": leases_for_fake_client,
+    "creates leases for fake clients in a server's block": leases_for_fake_client,
     "releases a block in its owner's name": releases_a_block,
     "intercepts a message and replays it 12 s later": replays,
     "renews a client's lease": renews_a_lease,
