@@ -151,6 +151,9 @@ class _Links:
     def clients_up(self) -> list[str]:
         return ["client0"]
 
+    def client_faults(self) -> dict[str, str]:
+        return {}
+
     def clients_missing(self) -> list[str]:
         return []
 
