@@ -292,7 +292,7 @@ ALERT_URL_FILE: Setting[str | None] = Setting(
 ALERT_DELAY = Setting(
     "alerts.delay",
     Seconds(0, 86400),
-    30.0,
+    30,
     "How long a problem must last, or be absent, until a message or the hook reports that. Raise it if a partner's "
     "reboot should send nothing",
     reloadable=True,
