@@ -99,7 +99,15 @@ def _asks_again_soon(found: Difference) -> bool:
     return WITHDRAWN_RETRY_S <= found.ours[0] <= longest_s and 0 <= found.theirs[1] - found.ours[1] <= 3
 
 
+def _confirms_withdrawal(found: Difference) -> bool:
+    withdraws = any(fact.endswith(" withdraws") and value for fact, value in found.outcome.facts.items())
+    if not withdraws or not found.fact.endswith(" timers"):
+        return False
+    return found.ours[0] == WITHDRAWN_RETRY_S and 0 <= found.theirs[1] - found.ours[1] <= 3
+
+
 DELIBERATE = (
+    Deliberate("A Reply withdraws a running lease", _confirms_withdrawal),
     Deliberate("One IA of a Reply gets nothing from its pool", _asks_again_soon),
     Deliberate("The first client of a relayed subnet asks a pair for Rapid Commit", _withholds_rapid_commit),
     Deliberate("A client that has released a lease hints at another", _prefers_last_address),
