@@ -70,6 +70,9 @@ class Host:
     def reload(self, *, dry_run: bool = False) -> Answer:
         return {"changed": []}
 
+    def status(self) -> Answer:
+        return self.ask("status")
+
     def ask(self, command: str, **arguments: object) -> Answer:
         answer = self.api.answer({"command": command, **arguments})
         assert answer["api"] == API_VERSION
