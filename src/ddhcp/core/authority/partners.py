@@ -146,10 +146,13 @@ class Partners(Component):
             if peer.known_terms and (peer.known_terms is not self._times.terms or self.state(peer) is not NORMAL):
                 term_s = peer.known_terms.get(self._times.subnet_of(address)) or max(peer.known_terms.values())
                 known_s = min(known_s, term_s)
-            if peer.shorter_lease_s < NEVER and self._leases.binding(address) is not None:
-                known_s = min(known_s, peer.shorter_lease_s)
-        lease = self._leases.binding(address) if known_s < NEVER else None
-        return known_s if lease is None else max(known_s, lease.term_s)  # it waits for a stored lease by that term
+            # It waits for a stored lease by that lease's term, and by its own lease time for the subnet.
+            if peer.shorter_lease_s < NEVER and (lease := self._leases.binding(address)) is not None:
+                known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
+        # A subnet's term leaves out the lease times of its reservations, which a partner knows by their leases.
+        is_reserved = known_s < NEVER and self._leases.plan.reservation(address) is not None
+        stored = self._leases.binding(address) if is_reserved else None
+        return known_s if stored is None else max(known_s, stored.term_s)
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
