@@ -115,7 +115,12 @@ def test_a_partner_that_hears_no_client_either_does_not_silence_the_server_that_
 
 
 def test_an_infinite_reservation_prolongs_no_wait():
-    lan, _ = after_a_power_cut(1000, policy=ENDLESS)
+    lan = FaultyLan(policy=ENDLESS)
+    lan.arrive(20)
+    assert lan.boot(900) == INFINITE_LEASE_S
+    lan.run_for(30)
+    lan.stopped.update((0, 1))
+    lan.run_for(1000)
     lan.start(0)
     assert lan.boot(900) == INFINITE_LEASE_S
     lan.declare_down(1, at=0)
