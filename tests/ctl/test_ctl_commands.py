@@ -210,7 +210,7 @@ def test_pool_map_has_a_symbol_per_owner(run: Run) -> None:
     first, second = out.splitlines()[:2]
     assert first.split() == ["10.0.0.0", "···#" + "·" * 60]
     assert second.split() == ["10.0.8.0", "·" * 6 + "a?" + "·" * 56]
-    assert "# fe80::1 (this node)" in out
+    assert "# fe80::1 (this server)" in out
     assert "a fe80::2" in out
 
 
@@ -302,7 +302,7 @@ def test_event_follow_survives_a_daemon_restart(run: Run, daemon: Daemon) -> Non
     ("arguments", "words"),
     [
         (["status"], "8192 blocks of 4"),
-        (["blocks"], "this node"),
+        (["blocks"], "this server"),
         (["stats"], "dhcp."),
         (["peers"], "block owners only"),
         (["options"], "Leases last"),
@@ -348,7 +348,7 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
 
 
 def test_drain_without_peers_warns(run: Run) -> None:
-    assert "No other ddhcp node is known" in run("drain")[1]
+    assert "No other ddhcp server is known" in run("drain")[1]
 
 
 @pytest.mark.parametrize("arguments", [["leases"], ["events"], ["drain"], ["reload"], ["release", "10.0.0.5"], ["top"]])

@@ -263,7 +263,7 @@ def test_explain_names_the_owner_of_an_address(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     ours = host.ask("explain", subject=address)
     assert ours["lease"]["mac"] == "02:00:00:00:02:01"  # type: ignore[index]
-    assert "this node announces it" in " ".join(ours["because"])  # type: ignore[arg-type]
+    assert "this server announces it" in " ".join(ours["because"])  # type: ignore[arg-type]
     theirs = next(row for row in host.ask("blocks")["blocks"] if row["state_name"] == "claimed")  # type: ignore[attr-defined]
     other = host.ask("explain", subject=theirs["last"])
     assert theirs["owner_address"] in " ".join(other["because"])  # type: ignore[arg-type]
@@ -293,7 +293,7 @@ def test_a_lease_shows_the_node_to_which_its_client_roamed(host: Host) -> None:
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
     renew(1, 70)
     assert host.ask("leases")["leases"][0]["at"] == "fe80::2"  # type: ignore[index]
-    assert "network of the node at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
+    assert "network of the server at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
     renew(0, 71)
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
 
@@ -433,7 +433,7 @@ def test_a_request_for_another_server_is_not_explained_as_a_fault(host: Host) ->
     host.swarm.client_sends(0, Message(xid=1, chaddr=client(3), options=options))
     answer = host.ask("explain", subject="02:00:00:00:02:03")
     assert answer["decision"]["reason"] == "other-server-chosen"  # type: ignore[index]
-    assert "was not for this node" in answer["because"][0]  # type: ignore[index]
+    assert "was not for this server" in answer["because"][0]  # type: ignore[index]
 
 
 def test_options_are_set_and_removed(host: Host) -> None:

@@ -254,7 +254,7 @@ def test_explain_words_a_peers_refusal_for_dhcpv6(lan):
     ((chaddr, _), *_) = (each for each in node.inspect.slots.clients() if each[1].duid == lan.laptop.duid)
     node.decisions.note(chaddr, lan.now, "RENEWLEASE", "refused", "wrong-network", 0)
     text = unwrapped(server.ctl("explain", lan.laptop.duid.hex()))
-    assert re.search("Its last REQUEST via a peer, .* refused: it is outside the ranges and prefix pools", text)
+    assert re.search("Its last REQUEST via another server, .* refused: it is outside the ranges and prefix pools", text)
     assert "RENEWLEASE" not in text
 
 

@@ -39,7 +39,7 @@ def lan():
 
 
 def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
-    assert "The peer is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert "That server is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
     declare_down(lan)
     assert "The takeover is in " in shown(Host(lan, 0).ask("status"), capsys)
 
@@ -50,7 +50,7 @@ def test_an_unconfirmed_partner_is_not_shown_as_up(lan, capsys):
     status["leases"]["waiting"] = 1
     text = shown(status, capsys)
     assert ": not reached yet" in text
-    assert "free on this node, 1 client waiting" in text
+    assert "free on this server, 1 client waiting" in text
 
 
 def test_a_dead_partner_is_not_blamed_on_its_configuration_or_the_firewall(lan):

@@ -16,6 +16,7 @@ from support.lived_in.virtual import LivedInLan, lived_in
 __all__ = ["lived_in"]
 
 ADDRESSES = dict(zip(SERVERS, (r"192\.168\.[12]\.2", r"192\.168\.[12]\.3"), strict=True))  # on either link
+JARGON = r"(?i)\b(nodes?|peers?|replicas?|policy)\b"
 
 
 def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLan) -> None:
@@ -26,6 +27,7 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
         assert f"{HOME}0/24 home: " in lead
         assert re.search(rf"(?m)^leases +{len(DEVICES)} leased", lead)
         assert not re.search("fe80|block|claim", lead)
+        assert not re.search(JARGON, lead + details)
         assert [line.split()[0] for line in details.splitlines()[-2:]] == ["blocks", "claims"]
 
         table = server.ctl("leases", "-4")
@@ -41,6 +43,7 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
             assert "for another" in text
             assert not re.search("(?i)fe80|block|claim", text)
             assert last.startswith("Block ")
+            assert not re.search(JARGON, text + last)
 
 
 def test_replies_have_their_declared_types(lived_in: LivedInLan) -> None:

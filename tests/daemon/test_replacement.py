@@ -72,7 +72,7 @@ def test_the_new_server_retires_the_old_one_by_name(replaced, end, name):
     lan.pass_time(ASK_EVERY_S + 1)
     for at in (SURVIVOR, NEW):
         assert len(lan.servers[at].ask("status")["redundancy"]["peers"]) == 1
-    with pytest.raises(RequestError, match="no peer"):
+    with pytest.raises(RequestError, match="none of the other servers"):
         lan.servers[NEW].ask("retire", node=name)
 
 

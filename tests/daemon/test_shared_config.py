@@ -120,7 +120,7 @@ def test_without_a_key_policy_is_neither_edited_nor_exchanged() -> None:
     ("toml", "message"),
     [
         ("[dhcp]\nlease-time = 'soon'", "f.toml:2"),
-        ("", "no DHCP policy"),
+        ("", "no DHCP settings"),
         (f"dhcp.lease-time = 99\nreservation = [{{ mac = '{PHONE}', address = '172.16.0.9' }}]", "172.16.0.9"),
     ],
 )

@@ -235,8 +235,8 @@ def test_only_evidence_for_every_subnet_is_called_redundant(site: Site, page: Pa
         ({"unproven": 1}, ["up"], 0, "Unproven", "1 of 3 subnets has no evidence"),
         ({"single": 2}, ["up"], 0, "Not redundant", "2 of 4 subnets have only one server"),
         ({"none": 1}, ["up"], 0, "Not redundant", "has no server"),
-        ({}, ["up", "down"], 0, "Degraded", "1 of 2 failover peers up"),
-        ({}, ["up"], 2, "Degraded", "Too few replicas for 2 leases"),
+        ({}, ["up", "down"], 0, "Degraded", "1 of 2 other servers up"),
+        ({}, ["up"], 2, "Degraded", "Too few copies for 2 leases"),
     ):
         peers = [{"name": f"peer-{n}", "state": state, "partner": True} for n, state in enumerate(states)]
         status["redundancy"] |= {"unreplicated": unreplicated, "peers": peers}

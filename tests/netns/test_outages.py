@@ -79,7 +79,7 @@ def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: Ddhcp
     assert pair.rebind(clients, TIMEOUT_S) == clients
     assert {client.changes[-1].lease_s for client in clients} == {pair.lease_s}
     assert pair.run_until(lambda: {"peer-missing", "leases-unreplicated"} <= problems(pair, 1), TIMEOUT_S)
-    assert "20 leases stored, 20 lack a replica" in ctl(pair, 1, "status").stdout
+    assert "20 leases stored, 20 on no other reachable server" in ctl(pair, 1, "status").stdout
 
     assert pair.run_until(lambda: "declared down" in ctl(pair, 1, "peer-down", "10.0.0.1").stdout, TIMEOUT_S)
     more_than_its_share = pair.join(100)

@@ -23,7 +23,7 @@ MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 
 _SEARCHED = ("address", "hostname", "label", "mac", "maker", "node", "at", "lessor")
 _SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
-_KEPT = "over, but no other client gets the address until the replicas agree"
+_KEPT = "over, but no other client gets the address until the servers agree"
 # Letters that Unicode does not split into a base letter and a mark, and the apostrophe of phones' keyboards.
 _UNDECOMPOSED = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "ħ": "h", "ı": "i", "æ": "ae", "œ": "oe", "’": "'"})
 FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers

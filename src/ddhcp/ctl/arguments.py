@@ -51,7 +51,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     add(
         "status",
         commands.status,
-        "show the node's health and problems",
+        "show the server's health and problems",
         "  ddhcpctl status\n  ddhcpctl status --json | jq .health",
     )
     add(
@@ -70,24 +70,24 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "blocks", commands.blocks, "show block ownership as a map and a table",
         "  ddhcpctl blocks               the map, then the blocks in use\n"
         "  ddhcpctl blocks --map         the map alone\n"
-        "  ddhcpctl blocks --ours        the blocks of this node",
+        "  ddhcpctl blocks --ours        the blocks of this server",
     )  # fmt: skip
     blocks.add_argument("--map", action="store_true", help="show the map only")
-    blocks.add_argument("--ours", action="store_true", help="list the blocks of this node only")
+    blocks.add_argument("--ours", action="store_true", help="list the blocks of this server only")
     _add_limit(blocks)
     leases = add(
-        "leases", commands.leases, "list the leases of all nodes",
+        "leases", commands.leases, "list the leases of all servers",
         "  ddhcpctl leases                    all leases\n"
         "  ddhcpctl leases printer            search by name\n"
         "  ddhcpctl leases 02:00:00           search by MAC address\n"
-        "  ddhcpctl leases roof-west          search by node\n"
+        "  ddhcpctl leases roof-west          search by server\n"
         "  ddhcpctl leases --sort seen         most recently seen first\n"
         "  ddhcpctl leases --state leased     active leases only\n"
         "  ddhcpctl leases -6                 DHCPv6 addresses and prefixes only\n"
         "  ddhcpctl leases --csv > leases.csv",
     )  # fmt: skip
     leases.add_argument(
-        "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, DUID, name, vendor or node"
+        "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, DUID, name, vendor or server"
     )
     leases.add_argument("-4", dest="ipv4", action="store_true", help="IPv4 leases (default: both; as CSV, IPv4)")
     leases.add_argument("-6", dest="ipv6", action="store_true", help="DHCPv6 addresses and delegated prefixes")
@@ -96,17 +96,17 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         help=f"sort by address (default), name, mac, state, node, {', '.join(_SORT_KEYS)}",
     )  # fmt: skip
     leases.add_argument("--reverse", action="store_true", help="reverse the order")
-    leases.add_argument("--here", action="store_true", help="leases of this node's blocks only")
+    leases.add_argument("--here", action="store_true", help="leases of this server's blocks only")
     leases.add_argument(
         "--state",
         choices=("offered", "leased", "kept", "released", "expired", "declined"),
         help="only leases in this state",
     )
-    leases.add_argument("--copies", action="store_true", help="this node's replicas of other nodes' leases")
+    leases.add_argument("--copies", action="store_true", help="this server's copies of other servers' leases")
     leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
     add("subnets", commands.subnets, "show the use and redundancy of each subnet")
-    add("peers", commands.peers, "list the other nodes and their state")
+    add("peers", commands.peers, "list the other servers and their state")
     add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(
         "events", commands.events, "show recent events",
@@ -133,7 +133,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "history", client_commands.history, "show past leases of an address or client",
         "  ddhcpctl history 10.0.3.7 --at 14:12\n"
         "  ddhcpctl history laptop --at yesterday\n"
-        "Turn it on for all nodes with: ddhcpctl config set history=30d",
+        "Turn it on for all servers with: ddhcpctl config set history=30d",
     )  # fmt: skip
     history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     history.add_argument(
@@ -151,34 +151,34 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl options remove dns-servers\n"
         "  ddhcpctl options list                 list option names\n"
         "  ddhcpctl options list boot            search them\n"
-        "For a permanent change on all nodes, use ddhcpctl config set.",
+        "For a permanent change on all servers, use ddhcpctl config set.",
     )  # fmt: skip
     options.add_argument("change", nargs="?", choices=("set", "remove", "list"), help="default: show the options")
     options.add_argument("-6", dest="ipv6", action="store_true", help="with list: the names of DHCPv6 options")
     options.add_argument("option", nargs="?", metavar="NAME[=VALUE]", help="the option, by name or code")
     peer_down = add(
-        "peer-down", commands.peer_down, "declare a dead peer down, to take over its free addresses",
+        "peer-down", commands.peer_down, "declare a dead server down, to use its free addresses",
         "  ddhcpctl peer-down gateway2\n"
         "  ddhcpctl peer-down 192.168.1.3\n"
-        "Make sure that the peer is off: if it still serves clients, addresses can be\n"
+        "Make sure that the server is off: if it still serves, addresses can be\n"
         "assigned twice. It rejoins by itself when it returns.",
     )  # fmt: skip
     retire = add(
-        "retire", commands.retire, "remove a server that will not return, on all nodes",
+        "retire", commands.retire, "remove a server that will not return, on all servers",
         "  ddhcpctl retire gateway2\n"
         "The server must be off. Its addresses are taken over as after peer-down, and it\n"
         "no longer counts as missing.",
     )  # fmt: skip
     for parser in (peer_down, retire):
-        parser.add_argument("node", metavar="NODE", help="the peer's name, address or node ID")
+        parser.add_argument("node", metavar="NODE", help="the server's name, address or node ID")
     add(
-        "end-wait", commands.end_wait, "stop waiting for leases that this node may not know",
+        "end-wait", commands.end_wait, "stop waiting for leases that this server may not know",
         "  ddhcpctl end-wait\n"
         "Ends the waits that `ddhcpctl status` shows. If a lost server did grant a lease\n"
-        "that this node does not know, its address can be assigned twice.",
+        "that this server does not know, its address can be assigned twice.",
     )  # fmt: skip
-    add("drain", commands.drain, "flush leases to replicas, then stop the daemon")
-    add("reload", commands.reload, "reload this node's configuration file")
+    add("drain", commands.drain, "copy the leases to other servers, then stop")
+    add("reload", commands.reload, "reload this server's configuration file")
 
 
 def _add_limit(parser: argparse.ArgumentParser) -> None:

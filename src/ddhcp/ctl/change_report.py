@@ -110,7 +110,7 @@ def confirmations(reply: Object) -> Iterator[str]:
     if "nodes" not in reply:
         return
     confirmed, unconfirmed = reply["nodes"]["confirmed"], reply["nodes"]["unconfirmed"]
-    yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} nodes: {_names(confirmed)}"
+    yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} servers: {_names(confirmed)}"
     for why in dict.fromkeys(node["why"] for node in unconfirmed):
         yield f"Not confirmed: {_names([n for n in unconfirmed if n['why'] == why])} ({_REASONS.get(why, why)})"
     nodes = [*confirmed, *unconfirmed]
@@ -121,7 +121,7 @@ def confirmations(reply: Object) -> Iterator[str]:
 
 
 def _names(nodes: Sequence[Object]) -> str:
-    names = ", ".join(node["name"] or node["address"] or "this node" for node in nodes[:_MAX_NAMES])
+    names = ", ".join(node["name"] or node["address"] or "this server" for node in nodes[:_MAX_NAMES])
     return names + (f" and {len(nodes) - _MAX_NAMES} more" if len(nodes) > _MAX_NAMES else "")
 
 

@@ -64,7 +64,7 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     if (address := client.address or client.address6) and not has_details:
         reply = _ask(daemon, options, "reserve", address=address)
         hint = f"To reserve it for its current client instead: ddhcpctl reserve {address} {address}"
-        return _report(options, reply, f"{address} is held back on this node until it restarts", hint)
+        return _report(options, reply, f"{address} is held back on this server until it restarts", hint)
     return _reserve_host(daemon, options, client)
 
 
@@ -183,7 +183,7 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
         found = daemon.reservations()
         rows = found["denied"]
         lines = [
-            "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this node's file)")))
+            "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this server's file)")))
             for row in rows
         ]
         lines += [device for host in found["hosts"] if host["deny"] for device in reserved_device(host)]
@@ -204,14 +204,14 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
     client = ClientLookup(daemon, options.subject)
     leases = _leases_to_release(client)
     if not leases:
-        raise CtlError(f"{options.subject!r} has no active lease on any reachable node")
+        raise CtlError(f"{options.subject!r} has no active lease on any reachable server")
     if len(leases) > 1:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
     ((address, holder),) = leases.items()
     reply = _ask(daemon, options, "release", address=address, **holder)
     has_mac = (reply["mac"] or "").strip("0:")
     who = reply["mac"] if has_mac else reply.get("duid", "its client")
-    return _report(options, reply, f"{reply['released']} of {who} is released, and free once all replicas agree")
+    return _report(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
 
 
 def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
@@ -258,7 +258,9 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     rows, rows6 = _periods(replies, "history"), _periods(replies, "history6")
     show(options, lambda: views.history(rows, rows6))
     if replies[0].get("kept_s") == 0:
-        print("ddhcpctl: this node keeps no history; turn it on with: ddhcpctl config set history=30d", file=sys.stderr)
+        print(
+            "ddhcpctl: this server keeps no history; turn it on with: ddhcpctl config set history=30d", file=sys.stderr
+        )
     silent = replies[0].get("silent", ())
     warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
     return replies[0] | {"history": rows, "history6": rows6}

@@ -22,7 +22,7 @@ def add_client_commands(add: AddCommand) -> None:
     )  # fmt: skip
     release.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     reserve = add(
-        "reserve", client_commands.reserve, "list, add, import or remove reservations on all nodes",
+        "reserve", client_commands.reserve, "list, add, import or remove reservations on all servers",
         "  ddhcpctl reserve                       list reservations and held addresses\n"
         "  ddhcpctl reserve laptop                reserve its current address\n"
         "  ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer\n"
@@ -35,8 +35,8 @@ def add_client_commands(add: AddCommand) -> None:
         "      and option NAME for each option\n"
         "  ddhcpctl reserve --csv > hosts.csv\n"
         "  ddhcpctl reserve 10.0.0.5              an address alone: hold it back on\n"
-        "                                         this node until it restarts\n"
-        "Reservations in a node's own file take precedence on that node.",
+        "                                         this server until it restarts\n"
+        "Reservations in a server's own file take precedence on that server.",
     )  # fmt: skip
     reserve.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
     reserve.add_argument("address", nargs="?", metavar="ADDRESS", help="address to reserve (default: its current one)")
@@ -59,7 +59,7 @@ def add_client_commands(add: AddCommand) -> None:
     reserve.add_argument("-4", dest="ipv4", action="store_true", help="with --csv: IPv4 addresses (default)")
     reserve.add_argument("-6", dest="ipv6", action="store_true", help="with --csv: IPv6 addresses and prefixes")
     label = add(
-        "label", client_commands.label, "name a device for people, on all nodes",
+        "label", client_commands.label, "name a device for people, on all servers",
         '  ddhcpctl label 10.0.0.5 "Living room TV"\n'
         '  ddhcpctl label "living room tv" ""       remove the label\n'
         "A label is not sent to the device or to DNS, and reserves nothing.",
@@ -67,7 +67,7 @@ def add_client_commands(add: AddCommand) -> None:
     label.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     label.add_argument("text", metavar="TEXT", help="up to 64 characters")
     deny = add(
-        "deny", client_commands.deny, "stop serving a device on all nodes",
+        "deny", client_commands.deny, "stop serving a device on all servers",
         "  ddhcpctl deny                 list denied devices\n"
         "  ddhcpctl deny tablet\n"
         "  ddhcpctl deny --remove 02:00:00:00:00:01",
@@ -81,15 +81,15 @@ def add_client_commands(add: AddCommand) -> None:
 def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> None:
     """Add the subcommands ``config`` and ``key`` to ddhcpctl's argument parser."""
     config = add(
-        "config", config_commands.status, "show or change the DHCP policy of all nodes",
-        "  ddhcpctl config show > policy.toml       back up\n"
+        "config", config_commands.status, "show or change the shared configuration",
+        "  ddhcpctl config show > shared.toml       back up\n"
         "  ddhcpctl config edit\n"
         "  ddhcpctl config merge guests.toml        add a subnet, class or option\n"
         "  ddhcpctl config remove subnet 10.0.20.0/24\n"
         "  ddhcpctl config set dns-servers=10.0.0.53 lease-time=12h\n"
         "  ddhcpctl config log                      who changed what\n"
         "  ddhcpctl config rollback\n"
-        "Changes need the swarm key. A node's own file takes precedence on that node.",
+        "Changes need the swarm key. On each server, its own file takes precedence.",
     )  # fmt: skip
     actions = config.add_subparsers(title="actions", metavar="ACTION", dest="action")
 
@@ -99,9 +99,9 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
         parser.set_defaults(handler=handler)
         return parser
 
-    action("status", config_commands.status, "show up-to-date nodes, overrides and conflicts (default)")
+    action("status", config_commands.status, "show up-to-date servers, overrides and conflicts (default)")
     show = action("show", config_commands.show, "print the shared configuration as TOML")
-    show.add_argument("--effective", action="store_true", help="include the policy of this node's own file and flags")
+    show.add_argument("--effective", action="store_true", help="add the DHCP settings of this server's file and flags")
     apply = action("apply", config_commands.apply, "replace the shared configuration with a file")
     apply.add_argument("file", metavar="FILE", help="a configuration file; - for standard input")
     apply.add_argument(

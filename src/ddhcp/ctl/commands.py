@@ -101,7 +101,7 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     try:
         status = daemon.status()
         if views.is_ipv6_only(status) and not options.json:
-            print("This node has no IPv4 subnet. `ddhcpctl subnets` shows the use of its IPv6 pools.")
+            print("This server has no IPv4 subnet. `ddhcpctl subnets` shows the use of its IPv6 pools.")
             return None
         network, block_size = status["pool"]["network"], status["pool"]["block_size"]
         pool = daemon.map(MAP_CELLS)
@@ -276,14 +276,14 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
         raise UnsupportedByClassic("a classic daemon can only say who owns an address; give an IPv4 address") from None
     for row in daemon.classic_blocks()["blocks"]:
         if IPv4Address(row["first"]) <= address <= IPv4Address(row["last"]):
-            who = "this node" if row["state_name"] == "ours" else f"node {row['owner']}"
+            who = "this server" if row["state_name"] == "ours" else f"server {row['owner']}"
             because = [f"Block {row['index']} ({row['first']} to {row['last']}) is {row['state_name']}: {who}."]
             return {
                 "address": subject,
                 "block": row,
                 "because": [*because, "A classic daemon reports no further details."],
             }
-    return {"address": subject, "block": None, "because": ["No node claims its block, as far as this node knows."]}
+    return {"address": subject, "block": None, "because": ["No server claims its block, as far as this server knows."]}
 
 
 def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
@@ -314,7 +314,7 @@ def _run_and_report(
 
 def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Declare a peer down, so that its free addresses can be taken over."""
-    done = "Peer {peer} is declared down."
+    done = "Server {peer} is declared down."
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and (takeover := found.get("takeover")):
         print(takeover)
@@ -329,20 +329,20 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Remove a server that will not return from all nodes."""
-    return _run_and_report(daemon, options, "retire", "Peer {peer} is retired on all nodes.", node=options.node)
+    return _run_and_report(daemon, options, "retire", "{peer} is retired on all servers.", node=options.node)
 
 
 def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Stop waiting for leases that this node may not know."""
-    return _run_and_report(daemon, options, "end-wait", "This node no longer waits for unknown leases.")
+    return _run_and_report(daemon, options, "end-wait", "This server no longer waits for unknown leases.")
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
     found = _run_and_report(
-        daemon, options, "drain", "The daemon is flushing its leases to replicas and stopping. Blocks: {blocks}."
+        daemon, options, "drain", "The daemon is copying its leases to other servers and stopping. Blocks: {blocks}."
     )
     if not options.json and found["blocks"] and found.get("takers") == 0:
-        print("No other ddhcp node is known: its leases stay in this node's store.")
+        print("No other ddhcp server is known: its leases stay in this server's store.")
     return found
 
 
@@ -389,8 +389,8 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
     show(options, lambda: views.options(found))
     if options.change is not None and not options.json:
         permanent = f"ddhcpctl config {'set NAME=VALUE' if options.change == 'set' else 'unset NAME'}"
-        print("\nThis change is local and temporary: it applies to this node until it restarts.")
-        print(f"To change all nodes permanently: {permanent}")
+        print("\nThis change is local and temporary: it applies to this server until it restarts.")
+        print(f"To change all servers permanently: {permanent}")
     return found
 
 

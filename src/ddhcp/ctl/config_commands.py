@@ -52,7 +52,7 @@ def ask(question: str) -> str:
 
 def _send(daemon: Daemon, command: str, *, dry_run: bool, **arguments: object) -> Object:
     try:
-        with showing_wait("Checking the change" if dry_run else "Applying the change on all nodes"):
+        with showing_wait("Checking the change" if dry_run else "Applying the change on all servers"):
             return daemon.ask(command, dry_run=dry_run, **arguments)
     except CtlError as error:
         if (source := arguments.get("source")) is None:
@@ -91,7 +91,7 @@ def _confirmed_change(daemon: Daemon, options: argparse.Namespace, command: str,
         planned = _send(daemon, command, dry_run=True, **arguments)
         if is_previewed := bool(planned.get("clients_affected") or planned.get("warnings")):
             print_lines(*consequences(planned, MAX_CHANGES))
-            if ask("Apply on all nodes? [y/N]") != "y":
+            if ask("Apply on all servers? [y/N]") != "y":
                 raise CtlError("cancelled; nothing was changed")
             arguments["base_version"] = planned["version"]
     return change(daemon, options, command, is_previewed=is_previewed, **arguments)
@@ -167,7 +167,7 @@ def show(daemon: Daemon, options: argparse.Namespace) -> Object:
         print(reply["toml"], end="")
         if reply["local_only"]:
             print(
-                f"ddhcpctl: {reply['local_only']} policy setting(s) of this node's own file or flags are not shared; "
+                f"ddhcpctl: {reply['local_only']} DHCP setting(s) of this server's own file or flags are not shared; "
                 "--effective includes them", file=sys.stderr,
             )  # fmt: skip
     return reply
@@ -182,7 +182,7 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
         f"Configuration: {summary(reply['config'])}", *(confirmations(reply) if reply["config"]["enabled"] else ())
     )
     if reply["inactive"]:
-        print_lines("", "Not in force on this node:", *(f"  {row['key']}: {row['why']}" for row in reply["inactive"]))
+        print_lines("", "Not in force on this server:", *(f"  {row['key']}: {row['why']}" for row in reply["inactive"]))
     for row in reply["conflicts"]:
         print_lines("", f"Concurrent edits of {row['key']}:")
         for label, edit in (("in force", row["winner"]), ("lost", row["loser"])):

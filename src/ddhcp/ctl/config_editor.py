@@ -15,7 +15,7 @@ from .config_commands import ask, change, is_interactive, preview, read_toml
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 
-_HEADER = "# The shared configuration of all nodes. What you delete here is removed.\n# An empty file cancels.\n\n"
+_HEADER = "# The shared configuration of all servers. What you delete here is removed.\n# An empty file cancels.\n\n"
 
 
 def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -56,7 +56,7 @@ def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, ver
         else:
             if not planned["changes"]:
                 return planned
-            answer = ask("Apply on all nodes? [y/N, e to edit again]")
+            answer = ask("Apply on all servers? [y/N, e to edit again]")
         if answer == "y":
             return change(daemon, options, "config-apply", is_previewed=True, **request)
         if answer != "e":

@@ -20,16 +20,16 @@ SERVICE_GROUP = "ddhcp"
 _KEY_BYTES = 32
 _MAX_INPUT_BYTES = 4096
 _ADVICE = """\
-A node with the key ignores nodes without it, and both would lease the same
+A server with the key ignores servers without it, and both would lease the same
 addresses. So never let both kinds run at once:
 
-1. Copy the key to each other node:
+1. Copy the key to each other server:
      ssh NODE ddhcpctl key import {path} < {path}
-2. On every node, add this at the top of the configuration file:
+2. On every server, add this at the top of the configuration file:
      swarm.key-file = {value}
-3. Stop all other nodes, while this one serves their clients:
+3. Stop all other servers, while this one serves their clients:
      ssh NODE ddhcpctl drain
-4. Restart this node, and then start the others.
+4. Restart this server, and then start the others.
 
 If the others cannot be stopped together, as in a mesh, or if they have a key
 already, follow "Peer authentication" in the manual's security.md instead."""

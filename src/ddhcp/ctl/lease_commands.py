@@ -183,4 +183,4 @@ def query_all_nodes(daemon: Daemon, family: int | None = None) -> Object:
         if sys.stderr.isatty():
             shows_progress = True
             answered = nodes["asked"] - nodes["waiting"]
-            print(f"\r{answered} of {nodes['asked']} nodes have answered", end="", file=sys.stderr, flush=True)
+            print(f"\r{answered} of {nodes['asked']} servers have answered", end="", file=sys.stderr, flush=True)

@@ -30,14 +30,14 @@ EPILOG = """\
 examples:
   ddhcpctl status                    health and problems
   ddhcpctl explain 10.0.0.5          owner, lease and recent decisions
-  ddhcpctl leases printer            search the leases of all nodes
-  ddhcpctl config apply policy.toml  change the DHCP policy of all nodes
+  ddhcpctl leases printer            search the leases of all servers
+  ddhcpctl config apply shared.toml  change the shared configuration
   ddhcpctl events --follow           stream events
   ddhcpctl top                       live overview
   ddhcpctl COMMAND -h                more about a command
 
 examples of the classic actions:
-  ddhcpctl -b                        which node owns which block of the pool
+  ddhcpctl -b                        which server owns which block of the pool
   ddhcpctl -b --json | jq .blocks    the same as JSON
   ddhcpctl -o 6:4:10.0.0.53          a name server for clients (option 6)
   ddhcpctl -r 6                      remove that option
@@ -45,7 +45,7 @@ examples of the classic actions:
   ddhcpctl -C /tmp/ddhcpd_ctl -s     statistics of a classic daemon
 
 block states:
-  0 free   1 tentative (a peer is claiming it)   2 claimed by another node
+  0 free   1 tentative (another server is claiming it)   2 claimed by another
   3 claiming   4 ours   5 never used
 
 exit status: 0 if the daemon answered, 2 if not or if the request is wrong;
@@ -80,7 +80,7 @@ def build_parser() -> argparse.ArgumentParser:
     actions.add_argument("-r", "--remove-option", metavar="OPTION", help="remove a DHCP option, by name or code")
     actions.add_argument("-l", "--lease-time", metavar="SECONDS", help="set the lease time (DHCP option 51)")
     actions.add_argument("-v", "--log-level", metavar="LEVEL", help="set the log level (0 is the quietest)")
-    actions.add_argument("--status", action="store_true", help="show node information (not on a classic daemon)")
+    actions.add_argument("--status", action="store_true", help="show server information (not on a classic daemon)")
 
     how = parser.add_argument_group("options")
     default = str(default_socket_path()).replace("%", "%%")  # argparse formats its help texts

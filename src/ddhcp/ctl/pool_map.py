@@ -72,14 +72,14 @@ class PoolMap:
             owner = self._found["owners"][slot]
             who = owner.get("name") or owner["address"] or owner["node_id"]
             line = Text(f"{symbol} ", style=style)
-            line.append(f"{safe(who)}{' (this node)' if owner['self'] else ''}  ", style="default")
+            line.append(f"{safe(who)}{' (this server)' if owner['self'] else ''}  ", style="default")
             line.append(f"{self.blocks[slot]} block{'' if self.blocks[slot] == 1 else 's'}", style="dim")
             lines.append(line)
         size = self._found["cell_size"]
         one = "one block" if size == 1 else f"{size} blocks"
         lines.append(
             Text(
-                f"{FREE} free   {TENTATIVE} peer is claiming   {CLAIMING} this node is claiming   cell: {one}",
+                f"{FREE} free   {TENTATIVE} being claimed   {CLAIMING} being claimed here   cell: {one}",
                 style="dim",
             )
         )

@@ -35,7 +35,7 @@ PEERS = 6
 BAR = 24  # characters
 _RATES = (
     ("requests", ("dhcp.recv_pkg", "dhcp6.recv_pkg")), ("replies", ("dhcp.send_pkg", "dhcp6.send_pkg")),
-    ("from peers", ("mcast.recv_pkg", "direct.recv_pkg")), ("to peers", ("mcast.send_pkg", "direct.send_pkg")),
+    ("from servers", ("mcast.recv_pkg", "direct.recv_pkg")), ("to servers", ("mcast.send_pkg", "direct.send_pkg")),
 )  # fmt: skip
 _QUIT = frozenset("qQ\x03\x1b")
 

@@ -115,7 +115,7 @@ def _lease_rows(found: replies.Status) -> Rows:
     leases, (leased4, leased6) = found["leases"], leased(found)
     if not is_ipv6_only(found):
         waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
-        here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this node, {waiting} waiting"
+        here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this server, {waiting} waiting"
         yield "pool", _pool(found)
         yield "leases", f"{count(leased4)} leased, {here}"
     if ipv6 := found.get("ipv6"):
@@ -123,34 +123,35 @@ def _lease_rows(found: replies.Status) -> Rows:
 
         yield from views6.status(ipv6, leased6)
     if redundancy := found.get("redundancy"):
-        yield "replicas", _replicas(redundancy)
+        yield "copies", _replicas(redundancy)
         if redundancy["lease_cap_s"]:
-            yield "lease cap", f"{duration(redundancy['lease_cap_s'])} while classic or older nodes are present"
+            yield "lease cap", f"{duration(redundancy['lease_cap_s'])} while classic or older servers are present"
 
 
 def _replicas(found: replies.Redundancy) -> str:
     if not found["peers"]:
-        return "none on other nodes"
+        return "none on other servers"
     leases, lacking = found["leases"] + found.get("leases6", 0), found["unreplicated"] + found.get("unreplicated6", 0)
     stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
     if lacking and any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
         return f"{stored}, {count(lacking)} on fewer servers than intended"
-    return f"{stored}, {count(lacking)} {'lacks' if lacking == 1 else 'lack'} a replica"
+    return f"{stored}, {count(lacking)} on no other reachable server"
 
 
 def _detail_rows(found: replies.Status) -> Rows:
     if "config" in found:
         key = found["key"]
         yield "config", summary(found["config"])
-        yield "key", f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated"
+        yield "key", f"{key['id']}, {key['mode']} mode" if key else "none: other servers are not authenticated"
     yield "store", found["store"]
     clients = ", ".join(found["client_interfaces"]) or "none"
     yield "links", f"server {found['server_interface']} ({found['server_link']}), clients {clients}"
-    yield "node", " ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"]))))
+    yield "ID", f"{found['node_id']} at {safe(found['address'])}"
     peers, blocks = found["peers"], found["blocks"]
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
-    yield "peers", f"{peers['known']} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}"
+    known = "1 server" if peers["known"] == 1 else f"{count(peers['known'])} servers"
+    yield "others", f"{known} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}"
     if registry := found.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
         yield "registry", f"{state}; registration valid for {duration(registry['left_s'])}"
@@ -205,7 +206,7 @@ def classic_status(found: Object) -> RenderableType:
         ("leases", text(f"{sum(row['leased'] or 0 for row in ours)} leased in our blocks")),
         ("others", text(f"{len(others)} node ids own blocks")),
     ]
-    return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and peers.", "dim"))
+    return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and partners.", "dim"))
 
 
 def pool_map(found: Object, network: str, block_size: int) -> RenderableType:
@@ -233,7 +234,7 @@ BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24
 def block_cells(row: Object) -> tuple[str, ...]:
     """Format the table cells of one address block."""
     owner = row.get("owner_name") or row["owner_address"] or _owner(row["owner"])
-    owner = "this node" if row["state_name"] == "ours" else owner
+    owner = "this server" if row["state_name"] == "ours" else owner
     cells = (row["index"], row["first"], row["state_name"], owner, row["leased"], duration(row["timeout_s"]))
     return tuple(map(safe, cells))
 
@@ -246,7 +247,9 @@ def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     """Render leases as a table."""
     if not rows:
         return Text(
-            "No lease matches." if is_search else "This node has no leases in its blocks. Leave out --here to see all.",
+            "No lease matches."
+            if is_search
+            else "This server has no leases in its blocks. Leave out --here to see all.",
             "dim",
         )
     result = table("address", "MAC address", "state", "expires", "server", "name", right=("expires",))
@@ -298,7 +301,7 @@ _WIDTHS = (100, 115)  # terminal widths from which each of the last columns is s
 def clients(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     """Render the clients of all nodes as a table."""
     if not rows:
-        return Text("No client matches." if is_search else "No node has a lease.", "dim")
+        return Text("No client matches." if is_search else "No server has a lease.", "dim")
     names = [name for name, _ in CLIENT_COLUMNS]
     shown = len(names) - sum(console().width < width for width in _WIDTHS)
     result = table(*names[:shown], right=("expires", "seen", "connected"))
@@ -391,7 +394,7 @@ def _pool(found: replies.Status) -> str:
 def peers(rows: Sequence[Object]) -> RenderableType:
     """Render peers as a table."""
     if not rows:
-        return Text("No peers.", "dim")
+        return Text("No other server is known.", "dim")
     result = table("name", "address", "software", "last seen", "refresh", "loss", right=("refresh", "loss"))
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
@@ -422,7 +425,7 @@ def classic_peers(found: Object) -> RenderableType:
     for owner, number in sorted(owned.items(), key=lambda item: -item[1]):
         result.add_row(text(owner), text(number))
     note = Text("\nA classic daemon reports block owners only.", "dim")
-    return Group(result if owned else Text("No other node owns a block.", "dim"), note)
+    return Group(result if owned else Text("No other server owns a block.", "dim"), note)
 
 
 def statistics(found: dict[str, int]) -> RenderableType:
@@ -510,7 +513,7 @@ def reservations(found: Object) -> RenderableType:
         result = table("device", "address", "name", "")
         for host in shared:
             what = _reserved(host)
-            why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
+            why = "" if host["in_force"] else f"not at this server: {host['why_not']}"
             name = _called(host.get("label"), host["name"]) or host.get("device_name")
             result.add_row(text(host["mac"]), text(what), text(name), text(why, "yellow"))
             _add_settings(result, host)

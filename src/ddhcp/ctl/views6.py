@@ -74,6 +74,6 @@ def status(found: replies.Status6, leased: int) -> list[tuple[str, str]]:
             for name, usage in (("addresses", found["addresses"]), ("prefixes", found["prefixes"]))
             if usage["size"]
         ),
-        f"{count(leased)} leased, {count(leases['offered'])} offered on this node, {count(leases['waiting'])} waiting",
+        f"{count(leased)} leased, {count(leases['offered'])} offered here, {count(leases['waiting'])} waiting",
     ]
     return [("" if number else "DHCPv6", line) for number, line in enumerate(lines)]

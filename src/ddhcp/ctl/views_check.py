@@ -23,7 +23,7 @@ _FAULTS = {
 def check(found: Object) -> RenderableType:
     """Render each subnet's servers, and then the findings."""
     checked = ", ".join(safe(server["name"]) for server in found["servers"] if server["state"] == "checked")
-    left_out = f", but not {count(found['servers_left_out'])} other nodes" if found["servers_left_out"] else ""
+    left_out = f", but not {count(found['servers_left_out'])} other servers" if found["servers_left_out"] else ""
     number = len(found["findings"])
     verdict = Text(f"\nChecked {checked}{left_out}: ")
     verdict.append(

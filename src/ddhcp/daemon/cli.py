@@ -55,7 +55,7 @@ _EXAMPLES = (
 # Flag groups in --help order: (title, settings).
 _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
     ("interfaces", (schema.CLIENT_INTERFACES, schema.SERVER_INTERFACE)),
-    ("addresses, the same on every node", (dhcp.RANGES, schema.NETWORK_SETTING, schema.BLOCK_BITS)),
+    ("addresses, the same on every server", (dhcp.RANGES, schema.NETWORK_SETTING, schema.BLOCK_BITS)),
     (
         "claiming",
         (

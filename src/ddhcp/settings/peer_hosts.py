@@ -27,7 +27,7 @@ def check_peer_host(text: str) -> None:
     except ValueError:
         if _WITH_PORT.fullmatch(host):
             raise BadValue(
-                f"{excerpt(text)} has a port; leave it out, and set swarm.routed-port on all nodes"
+                f"{excerpt(text)} has a port; leave it out, and set swarm.routed-port on all servers"
             ) from None
         if len(host) > _MAX_NAME or not _HOST_NAME.fullmatch(host):
             reason = "is not an IP address or a host name; write it as 10.2.0.2, fd00::2 or dhcp2.example.org"

@@ -24,7 +24,7 @@ from .value_types import toml, toml_key
 _WIDTH = 100
 _HEAD = (
     "ddhcp configuration. Every setting is listed, commented out; uncomment those you need. Two are enough for a "
-    "working node: server-interface and client-interfaces.\n\n"
+    "working server: server-interface and client-interfaces.\n\n"
     "Validate the file with: ddhcp --check-config PATH\n"
     "Use it with: ddhcp -F PATH. Command-line flags override the file.\n"
     'Settings marked "reload" are applied by SIGHUP or ddhcpctl reload; the others need a restart.\n'

@@ -37,7 +37,7 @@ def check_node_name(text: str) -> None:
     """Raise BadValue unless ``text`` is a valid node name."""
     if len(text) > MAX_NAME_BYTES or not _NODE_NAME.fullmatch(text):
         raise BadValue(
-            f"{excerpt(text)} is not a node's name: letters, digits, dots and dashes, {MAX_NAME_BYTES} at most"
+            f"{excerpt(text)} is not a server's name: letters, digits, dots and dashes, {MAX_NAME_BYTES} at most"
         )
 
 
@@ -402,10 +402,10 @@ LOG_LEVEL = Setting(
 TABLES = {
     "": "",
     "claiming": "How this server claims address blocks of the pool.",
-    "swarm": "Peer authentication, lease replication and shared data.",
-    "failover": "Lease limits and takeover while a peer is unreachable.",
+    "swarm": "Authentication of servers, lease replication and shared data.",
+    "failover": "Lease limits and takeover while a partner is unreachable.",
     "registry": "Claiming address blocks in etcd, for servers that share no multicast link.",
-    "dhcp": "Global DHCP policy.",
+    "dhcp": "DHCP settings for all subnets.",
     "conflicts": "Address conflict detection.",
     "limits": "Limits on clients.",
     "hook": "An external command that runs on events.",
@@ -521,7 +521,7 @@ def _check_registry(settings: Settings) -> list[Problem]:
         return [Problem(reason, setting.place) for setting in others if settings.is_given(setting)]
     problems = []
     if settings[KEY_FILE] is None or settings[KEY_MODE] != "strict":
-        reason = "needs a key in strict mode, because peer traffic is routed; set --key-file (swarm.key-file)"
+        reason = "needs a key in strict mode, because the servers' traffic is routed; set --key-file (swarm.key-file)"
         problems.append(Problem(reason, REGISTRY_ENDPOINTS.place))
     if settings.is_given(SERVER_INTERFACE):
         problems.append(Problem("cannot be combined with a registry; remove one of them", SERVER_INTERFACE.place))
@@ -538,7 +538,7 @@ def _check_peers(settings: Settings) -> list[Problem]:
     if not settings[PEERS]:
         return problems
     if settings[KEY_FILE] is None or settings[KEY_MODE] != "strict":
-        reason = "needs a key in strict mode, because peer traffic is routed; set --key-file (swarm.key-file)"
+        reason = "needs a key in strict mode, because the servers' traffic is routed; set --key-file (swarm.key-file)"
         problems.append(Problem(reason, PEERS.place))
     if settings[REGISTRY_ENDPOINTS]:
         problems.append(Problem("cannot be combined with a registry; remove one of them", PEERS.place))

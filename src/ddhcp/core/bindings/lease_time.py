@@ -46,7 +46,7 @@ OTHER_SERVER: Final = "other-server"
 class Purpose(enum.Enum):
     """What a length is wanted for."""
 
-    FORWARD = "another node decides about the address"
+    FORWARD = "another server decides about the address"
     OFFER = "the claim will be prolonged before the ACK"
     GRANT = "the claim has been prolonged"
 

@@ -53,7 +53,7 @@ class ClientCommands:
         host = replace(self._host(arguments), replaces=arguments["replace"], old_mac=old_mac)
         label, only = label_argument(arguments), arguments.get("only")
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
-            raise RequestError(f"{mac_text(host.mac)} has a reservation in this node's own file already", "conflict")
+            raise RequestError(f"{mac_text(host.mac)} has a reservation in this server's own file already", "conflict")
         device_name = "" if host.name or label or not host.has_mac else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
@@ -199,7 +199,7 @@ class ClientCommands:
 
         def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
             if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
-                raise RequestError(f"{text} is not leased by any reachable node", "not-found")
+                raise RequestError(f"{text} is not leased by any reachable server", "not-found")
             holder, client = found
             if address < FIRST_SLOT:
                 who = mac_text(client.mac)

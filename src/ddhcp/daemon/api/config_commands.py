@@ -193,7 +193,7 @@ class ConfigCommands:
     def apply(self, arguments: Arguments) -> Deferred[Answer]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
         prune, kept = arguments["prune"], set[str]()
-        refusal = "" if prune else "contains no DHCP policy; to remove everything, apply it with --prune"
+        refusal = "" if prune else "contains no DHCP settings; to remove everything, apply it with --prune"
         upload = Upload(arguments, refusal)
 
         def make(shared: RecordMap) -> Changes:
@@ -211,7 +211,7 @@ class ConfigCommands:
 
     def merge(self, arguments: Arguments) -> Deferred[Answer]:
         """Add the DHCP policy of a TOML file to the shared configuration, and remove nothing."""
-        upload = Upload(arguments, "contains no DHCP policy")
+        upload = Upload(arguments, "contains no DHCP settings")
 
         def make(shared: RecordMap) -> Changes:
             return edits.merge(_with_labels(shared), upload.read(lambda _: True))  # the edit judges it with the rest
@@ -236,7 +236,7 @@ class ConfigCommands:
             if (key := edits.table_named(shared.values, subject)) is not None:
                 return key
             if edits.table_named(document.values_of(local), subject) is not None:
-                raise RequestError(f"{subject} is in this node's own file; remove it there and reload", "conflict")
+                raise RequestError(f"{subject} is in this server's own file; remove it there and reload", "conflict")
             raise RequestError(f"{excerpt(subject)} is not shared; see: ddhcpctl config show", "not-found")
 
         def make(shared: RecordMap) -> Changes:
@@ -361,7 +361,7 @@ class ConfigCommands:
         """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
         manager, found = self.manager, []
         if manager.save_error:
-            found.append(finding("config-not-saved", f"This node {manager.save_error}."))
+            found.append(finding("config-not-saved", f"This server {manager.save_error}."))
         if stranded := manager.effective.stranded_hosts():
             first = f"{min(stranded)}: {stranded[min(stranded)]}"
             text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)} ({first})."
@@ -373,8 +373,8 @@ class ConfigCommands:
             for winner, loser in (manager.shared.conflicts if manager.is_enabled else ())
         }
         for name, what, reasons in (
-            ("reservations-overruled", "Shared reservations not in force on this node", hosts),
-            ("config-rejected", "Shared settings not in force on this node", others),
+            ("reservations-overruled", "Shared reservations not in force on this server", hosts),
+            ("config-rejected", "Shared settings not in force on this server", others),
             ("config-conflict", "Entries edited concurrently", conflicts),
         ):
             if reasons:
@@ -407,7 +407,7 @@ class ConfigCommands:
         for name, own in _subnet_fields(_subnet(self.manager.effective.local, network)).items():
             if own and name in given and own != wanted[name]:
                 raise RequestError(
-                    f"{name.replace('_', '-')} of {network} is set in this node's own configuration, which takes "
+                    f"{name.replace('_', '-')} of {network} is set in this server's own configuration, which takes "
                     "precedence; remove it there and reload", "conflict",
                 )  # fmt: skip
         return self.change(

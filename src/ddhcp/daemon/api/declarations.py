@@ -82,11 +82,11 @@ _SUBJECT = {
     )
 }
 _NETWORK = {"network": string("CIDR notation", maxLength=MAX_SEARCH, examples=["10.0.0.0/20"])}
-_PEER = {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}
+_PEER = {"node": string("Name, address or ID of the server", minLength=1, maxLength=MAX_SEARCH)}
 _SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
 _DOCUMENT = {"toml": string(maxLength=MAX_REQUEST), "source": string("File name for error messages")}
 _FORM = string("The kind of entry", enum=list(FORMS))
-_DEVICE_NAME = {"device_name": string("The device's host name in a lease on another node")}
+_DEVICE_NAME = {"device_name": string("The device's host name in a lease on another server")}
 _LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PAGE, default=MAX_PAGE)}
 
 COMMANDS: Final[Mapping[str, Command]] = {
@@ -111,12 +111,12 @@ COMMANDS: Final[Mapping[str, Command]] = {
             "search": string("Part of an address, MAC address, DUID or host name", maxLength=MAX_SUBJECT, default=""),
             "family": string("IPv4 leases, or DHCPv6 leases, which come in no order", enum=["4", "6"], default="4"),
             "state": STATE,
-            "copies": boolean("List the replicas of peers' leases instead", default=False),
+            "copies": boolean("List the copies of other servers' leases instead", default=False),
             "after": string('First IPv4 address, or the "next" of the previous page', maxLength=MAX_SEARCH),
             "limit": LIMIT,
         },
         socket_only={
-            "everywhere": boolean("List the leases of all nodes; the following arguments need this", default=False),
+            "everywhere": boolean("List the leases of all servers; the following arguments need this", default=False),
             "count": boolean("Only count the leases", default=False),
             "about": string("Only the leases of this device", maxLength=MAX_SUBJECT, default=""),
             "up_to": string("Only count the DHCPv6 leases above this address", maxLength=MAX_SUBJECT, default=""),
@@ -207,7 +207,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
     ),
     "config-status": Command("ConfigStatus"),
     "config-show": Command(
-        "Config", {"effective": boolean("Include the DHCP policy of this node's file", default=False)}
+        "Config", {"effective": boolean("Include the DHCP settings of this server's file", default=False)}
     ),
     "config-apply": Command(
         "ConfigApplied",

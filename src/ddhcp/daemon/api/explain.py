@@ -30,35 +30,36 @@ OUTCOMES = {
     "refused": "refused (DHCPNAK)",
     "ignored": "left unanswered",
     "waiting": "queued until an address is free",
-    "asking": "forwarded to the responsible node",
+    "asking": "forwarded to the responsible server",
     "checking": "deferred for conflict detection",
     "ended": "accepted: the lease has ended",
 }
 _REASONS = {
-    "no-free-address": "this node had no free address; the client gets an offer as soon as there is one",
+    "no-free-address": "this server had no free address; the client gets an offer as soon as there is one",
     "who-uses-it": "another host may be using this client's address",
-    "other-node": "the address is in another node's block",
-    "other-server-chosen": "the client chose the offer of another server, so this node need not answer",
+    "other-node": "the address is in another server's block",
+    "other-server-chosen": "the client chose the offer of another server, so this server need not answer",
     "owner-unknown": "the owner of the address's block is unknown; if there is one, it may answer",
-    "unknown-client": "this node has no record of the requested lease",
+    "unknown-client": "this server has no record of the requested lease",
     "outside-ranges": "the address is outside the configured ranges",
     "not-promised": "the server link is down and the claim on the block is expiring",
-    "partner-differs": "this node's configuration forbids the address, but its partner's differs; the partner answers",
+    "partner-differs": "this server's configuration forbids the address; the partner, whose configuration "
+    "differs, answers",
     "claiming": "the block of the requested address is being claimed",
     "not-ours": "this server does not manage the address",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for this client",
-    "no-owner": "no node owns the address's block, so the address is foreign or outdated. The client starts over",
+    "no-owner": "no server owns the address's block, so the address is foreign or outdated. The client starts over",
     "wrong-network": "the address is not in the client's subnet",
     "in-use": "another client holds the address",
     "not-available": "the address cannot be leased now, or the client holds another one",
-    "owner-refused": "the node that owns the address refused",
-    "owner-silent": "the block's owner is unreachable; this node adopts the block first",
+    "owner-refused": "the server that owns the address refused",
+    "owner-silent": "the block's owner is unreachable; this server adopts the block first",
     "denied": "the configuration denies this hardware address (dhcp.deny)",
     "denied-host": "the configuration denies this host (deny of its [[reservation]])",
     "denied-class": "the configuration denies clients of its class (deny of a [[class]])",
     "no-subnet": "no subnet matches the client's interface, relay and classes",
-    "own-giaddr": "its giaddr is this node's own address",
+    "own-giaddr": "its giaddr is this server's own address",
     "relay-elsewhere": "the route to its relay uses another interface: giaddr is forged, or routing is asymmetric",
     "relay-not-allowed": "its relay is not listed in the configuration",
     "discover-rate": "the DISCOVER rate limit was exceeded",
@@ -100,7 +101,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         return answer | {
             "block": None, "lease": None, "reserved": False,
             "decisions": [_decision_row(*each, now) for each in decisions],
-            "because": [f"{dotted(address)} is not in the pool {pool}: no node leases it, and a client on "
+            "because": [f"{dotted(address)} is not in the pool {pool}: no server leases it, and a client on "
                         "this network that asks for it is refused."],
         }  # fmt: skip
     index = pool.index_of(address)
@@ -149,7 +150,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     if (known := known_lease(inspect, chaddr)) is not None:
         because += _describe_lease_and_location(known, inspect, now) + _describe_subnet(node, known.address, now)
     else:
-        if_nowhere.append(f"This node has no lease of {mac_text(chaddr)}.")
+        if_nowhere.append(f"This server has no lease of {mac_text(chaddr)}.")
         if not is_denied:
             wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
             if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
@@ -218,7 +219,7 @@ def _reason_text(decision: Decision) -> str:
         length = "without an end" if is_endless(decision.lease_s) else f"for {duration(decision.lease_s)}"
         return f"{length}, {_LENGTH_REASONS[decision.length_reason]}"
     if decision.outcome == "asking" and not decision.address:
-        return "this node is looking the client up on its peers"
+        return "this server is looking the client up on the other servers"
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))
 
 
@@ -227,7 +228,7 @@ def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTC
     about = f" for {row['address']}" if row["address"] else ""
     outcome = outcomes.get(row["outcome"], row["outcome"])
     if row["reason"] == "other-server-chosen":
-        outcome = "not for this node"
+        outcome = "not for this server"
     text = f"Its last {row['message']}{about}, {duration(row['ago_s'])} ago, was {outcome}"
     return f"{text}: {row['why']}." if row["why"] else f"{text}."
 
@@ -240,7 +241,7 @@ def with_block(explained: dict[str, Any], node: Node, address: Address, now: flo
     block = node.inspect.block_at(address, now)
     sentences = _describe_claim(pool, pool.index_of(address), block, node.inspect)
     if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
-        sentences.append(f"In this block the node is {block.service}: {block.meaning}.")
+        sentences.append(f"In this block the server is {block.service}: {block.meaning}.")
     return explained | {"because": explained["because"] + sentences}
 
 
@@ -248,25 +249,27 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, insp
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
-        return [f"{name} is free: no node has claimed it."]
+        return [f"{name} is free: no server has claimed it."]
     match BlockState(block.state):
         case BlockState.OURS:
             if block.timeout_s <= 0:
                 return [f"{name} is ours, but the claim has expired and must be refreshed."]
-            return [f"{name} is ours: this node announces it, and the claim lasts another {duration(block.timeout_s)}."]
+            return [
+                f"{name} is ours: this server announces it, and the claim lasts another {duration(block.timeout_s)}."
+            ]
         case BlockState.CLAIMED:
             where = inspect.client_address(block.owner_address) or address_text(block.owner_address)
             return [
-                f"{name} belongs to node {block.owner_name or block.owner.hex()} at {where} for another "
-                f"{duration(block.timeout_s)}. That node and its replicas manage the leases; other nodes forward "
+                f"{name} belongs to server {block.owner_name or block.owner.hex()} at {where} for another "
+                f"{duration(block.timeout_s)}. That server and those with copies manage the leases; the others forward "
                 "requests to them."
             ]
         case BlockState.CLAIMING:
             return [
-                f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 sent. Nothing is leased yet."
+                f"{name} is being claimed by this server: inquiry {block.claim_count} of 3 sent. Nothing is leased yet."
             ]
         case BlockState.TENTATIVE:
-            return [f"{name} is being claimed by another node. Nothing is leased yet."]
+            return [f"{name} is being claimed by another server. Nothing is leased yet."]
         case _:
             return [f"{name} is never used: none of its addresses can be leased."]
 
@@ -300,8 +303,9 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
         case "kept":
             rest = f" The lease would have run for another {left}." if left_s >= 1 else ""
             return (
-                f"The lease of {address} to {who} has ended here. A peer may have renewed it, so the address is kept "
-                f"for that client until the replicas agree, or for a lease time after one is declared down.{rest}"
+                f"The lease of {address} to {who} has ended here. Another server may have renewed it, so the "
+                "address is kept for that client until the servers agree, or for a lease time after one is declared "
+                f"down.{rest}"
             )
         case "released":
             return f"{address} was released by {who}; it is free, and that client is preferred for it."
@@ -323,14 +327,14 @@ def _why_no_new_lease(totals: Totals, free: Mapping[Network, int]) -> list[str]:
     if not totals.link_up:
         reasons.append("The server link is down, so no block can be claimed.")
     if totals.is_learning:
-        reasons.append("The node is still learning existing claims; it claims its first block after that.")
+        reasons.append("The server is still learning existing claims; it claims its first block after that.")
     if totals.is_stopping:
-        reasons.append("The node is stopping and offers nothing new.")
+        reasons.append("The server is stopping and offers nothing new.")
     if offers := [f"{count} free addresses in {network}" for network, count in free.items() if count]:
         by_subnet = ", depending on its subnet" if len(free) > 1 else ""
         reasons.append(f"It would be offered one of {listed(offers)} as soon as it asks{by_subnet}.")
     if lacking := [str(network) for network, count in free.items() if not count]:
         reasons.append(
-            f"This node has no free address in {listed(lacking)} right now; new clients are queued until it has one."
+            f"This server has no free address in {listed(lacking)} right now; new clients are queued until it has one."
         )
     return reasons

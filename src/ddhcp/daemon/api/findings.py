@@ -36,7 +36,7 @@ STATUS_FINDINGS: Final = (
     Finding(
         "peer-missing",
         "Server unreachable",
-        "A partner or replica is unreachable.",
+        "A partner, or a server with copies of leases, is unreachable.",
         "Start that server, or retire it if it will stay off.",
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
@@ -110,8 +110,8 @@ STATUS_FINDINGS: Final = (
     Finding(
         "equal-node-ids",
         "Duplicate node ID",
-        "Classic nodes share a node ID, and may own the same block.",
-        "Upgrade those nodes.",
+        "Classic servers share a node ID, and may own the same block.",
+        "Upgrade those servers.",
     ),
     Finding(
         "plans-differ",

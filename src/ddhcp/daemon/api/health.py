@@ -145,15 +145,15 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         yield finding(
             "server-link-down",
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
-            "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
+            "claimed and no lease replicated. Only a server with a failover partner keeps serving indefinitely.",
         )
     if daemon.unheard_groups:
         groups = " and ".join(str(IPv6Address(group)) for group in daemon.unheard_groups)
         yield finding(
             "multicast-filtered",
-            f"The peers' multicasts to {groups} do not arrive on {daemon.server_interface}, although their unicasts "
-            "do. Claims may go unheard, and starting nodes may wait for minutes. On all nodes, let UDP port 1234 to "
-            "ff02::1234 and ff02::1235 pass the firewall and the bridge's filters.",
+            f"Other servers' multicasts to {groups} do not arrive on {daemon.server_interface}, although their "
+            "unicasts do. Claims may go unheard, and starting servers may wait for minutes. On all servers, let UDP "
+            "port 1234 to ff02::1234 and ff02::1235 pass the firewall and the bridge's filters.",
         )
     if daemon.routed_port_error:
         yield finding("routed-port-closed", f"The servers of swarm.peers are out of reach: {daemon.routed_port_error}.")
@@ -179,17 +179,17 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
     for name, servers in list(daemon.held_back.items())[:MAX_NAMED]:
         yield finding(
             "interface-held-back",
-            f"This node does not serve {name}, because another DHCP server answers there: {listed(servers)}. Service "
+            f"This server does not serve {name}, because another DHCP server answers there: {listed(servers)}. Service "
             f"begins once that server is switched off. To serve beside it, add {name} to client-interfaces.",
             subjects=[name],
         )
     if daemon.clients_without_policy:
         yield finding(
             "policy-missing",
-            f"Nobody is served on {', '.join(daemon.clients_without_policy)}: this node has no subnet for that network "
-            "yet (swarm.wait-for-policy). For DHCPv6 alone on an interface with IPv4, set ipv6-only-interfaces. The "
-            "node gets the shared configuration from any peer with the same key. If no peer has that subnet, add it or "
-            "restore a backup: ddhcpctl config apply FILE",
+            f"Nobody is served on {', '.join(daemon.clients_without_policy)}: this server has no subnet for that "
+            "network yet (swarm.wait-for-policy). For DHCPv6 alone on an interface with IPv4, set "
+            "ipv6-only-interfaces. The shared configuration comes from any server with the same key. If no server has "
+            "that subnet, add it or restore a backup: ddhcpctl config apply FILE",
             is_failing=not is_any_up,
         )
 
@@ -214,13 +214,13 @@ def _store(daemon: DaemonState) -> Iterable[Problem]:
     if daemon.is_broken:
         yield finding(
             "rebuilding",
-            "After an internal error this node serves nobody until it has read its lease store again. If that lasts, "
+            "After an internal error this server serves nobody until it has read its lease store again. If that lasts, "
             "check the disk; the log has the cause.",
         )
     if daemon.store_error is not None:
         yield finding(
             "store-failing",
-            f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this node. "
+            f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this server. "
             "Check for a full or failing disk; writes are retried automatically.",
         )
 
@@ -229,8 +229,8 @@ def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Prob
     if daemon.was_store_corrupt and daemon.uptime_s < REPLACED_WITHIN_S and not any(peer.is_ours for peer in peers):
         yield finding(
             "store-replaced",
-            "The lease store was corrupt at startup, and no peer has restored its leases. Only conflict detection "
-            "keeps leased addresses from being assigned again. Start this node's partner, if it has one.",
+            "The lease store was corrupt at startup, and no partner has restored its leases. Only conflict detection "
+            "keeps leased addresses from being assigned again. Start this server's partner, if it has one.",
         )
 
 
@@ -241,18 +241,18 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
         left = f"for another {duration(registry.left_s)} at most" if registry.left_s else "no more"
         yield finding(
             "registry-away",
-            f"etcd is unavailable ({registry.problem}). This node leases from its own blocks {left}, and claims no "
+            f"etcd is unavailable ({registry.problem}). This server leases from its own blocks {left}, and claims no "
             "others.",
             is_failing=not registry.left_s,
         )
     elif registry.warning:
-        yield finding("registry-degraded", f"etcd: {registry.warning}. This node's existing claims stay valid.")
+        yield finding("registry-degraded", f"etcd: {registry.warning}. This server's existing claims stay valid.")
     if registry.unreachable:
         names = listed([str(address_text(address)) for address in registry.unreachable])
         yield finding(
             "peers-unreachable",
             f"No message has arrived from {len(registry.unreachable)} of {counted(registry.nodes, 'other node')} in "
-            f"etcd ({names}). Their address or this node's may be unreachable: check registry.address, the routes, "
+            f"etcd ({names}). Their address or this server's may be unreachable: check registry.address, the routes, "
             "the key and UDP ports 1234 and 1235 on both sides.",
         )
 
@@ -280,22 +280,22 @@ def _peers(
     if not heard and others:
         yield finding(
             "other-swarm",
-            f"The only nodes on {daemon.server_interface} belong to another swarm: they have "
+            f"The only servers on {daemon.server_interface} belong to another swarm: they have "
             f"{' and '.join(others[:3])}, this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in "
             f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
-            "older nodes, the same network (-N).",
+            "older servers, the same network (-N).",
         )
     elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
         remedy = (
             "Start the server that is off, or add one."
             if is_peer_off
-            else "If it should have peers, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that "
-            "all nodes use the same link, key and block size (-b). Servers in other networks need swarm.peers and UDP "
-            "port 1236 (swarm.routed-port)."
+            else "If there are others, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that "
+            "all servers use the same link, key and block size (-b). Servers in other networks need swarm.peers and "
+            "UDP port 1236 (swarm.routed-port)."
         )
         yield finding(
             "no-peers",
-            f"No other node was seen on {daemon.server_interface} for at least "
+            f"No other server was seen on {daemon.server_interface} for at least "
             f"{duration(SILENT_AFTER * node.block_timeout_s)}. {remedy}",
         )
     peer_names = {peer.address: peer.name for peer in heard}
@@ -307,7 +307,7 @@ def _peers(
             names = ", ".join(peer_names.get(owner) or str(address_text(owner)) for owner in sorted(owners)[:4])
             yield finding(
                 "equal-node-ids",
-                f"Nodes {names} have the same node ID, {node_id.hex()}. Some classic builds never set their ID, so "
+                f"Servers {names} have the same node ID, {node_id.hex()}. Some classic builds never set their ID, so "
                 "two of them may own the same block. Upgrade them.",
             )
 
@@ -317,7 +317,7 @@ def _disputes(recent: RecentEvents) -> Iterable[Problem]:
     if lost:
         yield finding(
             "disputes",
-            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this node lost {counted(lost, 'block')} to a "
+            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this server lost {counted(lost, 'block')} to a "
             "conflicting claim. This is expected once after a partition heals; if it recurs, check the server link.",
         )
 

@@ -22,14 +22,14 @@ if TYPE_CHECKING:
 
 _MEANINGS = {
     NORMAL.name: "Leases are replicated.",
-    INTERRUPTED.name: "All leases are renewed; new clients get only this node's free addresses.",
-    STOPPED.name: "It was shut down cleanly; this node serves all clients.",
-    DOWN.name: "It counts as off; this node takes over its free addresses, and after a lease time the expired ones.",
-    UNCONFIRMED: "This node has not reached it since returning; stored leases are renewed.",
+    INTERRUPTED.name: "All leases are renewed; new clients get only this server's free addresses.",
+    STOPPED.name: "It was shut down cleanly; this server serves all clients.",
+    DOWN.name: "It counts as off; this server takes over its free addresses, and after a lease time the expired ones.",
+    UNCONFIRMED: "This server has not reached it since returning; stored leases are renewed.",
     RECOVERING: "One of the two lost lease records; new clients get the other's free addresses.",
 }
 PHASES = tuple(_MEANINGS)
-_DEMOTED = " Until then this node serves no new client, as its partner may have leased any free address."
+_DEMOTED = " Until then this server serves no new client, as its partner may have leased any free address."
 
 
 def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdentity], str]) -> replies.Redundancy:
@@ -96,7 +96,7 @@ def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, 
         if peer.phase == STOPPED.name and peer.address in allocators:
             return (
                 f"{label(peer)} is stopped, and takes {allocators[peer.address]} for free. It may lease that address "
-                "if it starts without contact to this node. An address outside the ranges is always safe."
+                "if it starts without contact to this server. An address outside the ranges is always safe."
             )
     return None
 
@@ -106,7 +106,7 @@ def stale_partner_warning(view: RedundancyView, missed: str) -> str | None:
     if absent := _absent_partners(view):
         return (
             f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
-            "twice. Do not let it serve without this node."
+            "twice. Do not let it serve without this server."
         )
     return None
 
@@ -124,7 +124,7 @@ def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
 
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
     if view.standing == DEMOTED.name and peer.is_running:
-        return "It has served without this node, which renews its own leases and serves no new client."
+        return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
     return _MEANINGS[peer.phase]
@@ -138,7 +138,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
         return "The takeover is"
     if peer.phase == RECOVERING:
         return "Both serve new clients again"
-    return "This node serves new clients" if view.unconfirmed_s else "The peer is declared down"
+    return "This server serves new clients" if view.unconfirmed_s else "That server is declared down"
 
 
 def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
@@ -217,7 +217,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "Known leases are still renewed."
     if view.has_resigned:
         return (
-            "Known leases are still renewed, but this node handed most free addresses over when it was shut down. "
+            "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
             f"Start the partner, or run `ddhcpctl peer-down {name}` if it is off and will stay off."
         )
     until = "" if peer.ends_s is None else f" for another {_time(peer.ends_s)}"

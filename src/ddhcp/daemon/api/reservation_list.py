@@ -174,11 +174,11 @@ class ReservationList:
         key = RESERVATION + mac.hex(":")
         if reason := self._manager.inactive().get(key):
             what = reserved_address(key, self._manager.shared.values.get(key)) or "a name"
-            return [f"Other nodes reserve {what} for it, and this one does not: {reason}."]
+            return [f"Other servers reserve {what} for it, and this one does not: {reason}."]
         host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
         if host is None or host.address is None:
             return []
-        who = "This swarm" if host.is_shared else "The configuration of this node"
+        who = "This swarm" if host.is_shared else "The configuration of this server"
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
 

@@ -45,7 +45,7 @@ def address_text(address: bytes) -> str | None:
 def node_text(inspect: Inspection, node: NodeIdentity) -> str:
     """Format a node's name with its IPv4 address, or else with its address on the server link."""
     name, address = inspect.name_of(node), inspect.client_address(node) or address_text(node)
-    return f"{name} ({address})" if name else f"the node at {address}"
+    return f"{name} ({address})" if name else f"the server at {address}"
 
 
 def mac_text(chaddr: bytes) -> str:

@@ -18,12 +18,12 @@ from .rows import mac_text
 from .subnets import Usage
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
-_OWNER_SILENT = "the node that owns the address does not answer. Check that node and the server link"
+_OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
 # Cause and cure, by the reason in the decision log.
 _SILENCES = {
-    "not-promised": "this node cannot commit to a lease. Check its disk and the server link",
-    "owner-unknown": "no reachable node owns the requested address. Start its owner, or reconnect the client",
+    "not-promised": "this server cannot commit to a lease. Check its disk and the server link",
+    "owner-unknown": "no reachable server owns the requested address. Start its owner, or reconnect the client",
     "owner-silent": _OWNER_SILENT,
     "other-node": _OWNER_SILENT,
     "discover-rate": _RATE_LIMITED,
@@ -36,8 +36,8 @@ _REFUSALS = {
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for the client",
     "in-use": "another client holds the address",
-    "no-owner": "no node owns the address",
-    "owner-refused": "the node that owns the address refuses it",
+    "no-owner": "no server owns the address",
+    "owner-refused": "the server that owns the address refuses it",
     "too-many-identities": "the MAC address has reached limits.identities-per-mac",
 }
 
@@ -78,7 +78,7 @@ def _silence(found: Unserved, usage: Usage, redundancy: RedundancyView) -> tuple
 def _unusable(free: int, redundancy: RedundancyView) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
     addresses = counted(free, "free address", "free addresses")
-    cause = f"this node cannot lease any of the {addresses}"
+    cause = f"this server cannot lease any of the {addresses}"
     silent = [peer for peer in redundancy.peers if peer.state == "unreachable"]
     if silent and not redundancy.unconfirmed_s:
         names = [label(peer) for peer in silent]
@@ -94,8 +94,8 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
             "server that has them"
         )
     return (
-        f"at their last attempt, this node could not lease any of the {addresses}. If that lasts, these belong to "
-        "other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"
+        f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
+        "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"
     )
 
 

@@ -13,13 +13,13 @@ _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
 _ANY_PORTS = f"{_PORTS}, or for another network {_ROUTED_PORT},"
 _SAME_KEY = "Give both the same swarm.key-file."
 _CAUSES = {
-    "no-key-here": f"It has a swarm key, and this node has none. {_SAME_KEY}",
-    "no-key-there": f"This node has a swarm key, and that server has none. {_SAME_KEY}",
+    "no-key-here": f"It has a swarm key, and this server has none. {_SAME_KEY}",
+    "no-key-there": f"This server has a swarm key, and that server has none. {_SAME_KEY}",
     "other-key": f"It has another swarm key. {_SAME_KEY}",
     "block-size": "It has another block size. Give both the same block-bits.",
-    "firewall-here": f"It hears this node, but none of its messages arrive. Open {_ANY_PORTS} in this machine's "
+    "firewall-here": f"It hears this server, but none of its messages arrive. Open {_ANY_PORTS} in this machine's "
     "firewall.",
-    "firewall-there": f"This node hears it, but is not heard. Open {_ANY_PORTS} in that machine's firewall.",
+    "firewall-there": f"This server hears it, but is not heard. Open {_ANY_PORTS} in that machine's firewall.",
     "firewall": f"Neither hears the other. Open {_PORTS} in both firewalls, and check that the server interfaces are "
     "on one link that carries IPv6 multicast.",
     "no-route": "It is in another network, which multicast does not reach. Give both the same swarm.key-file, set "
@@ -40,6 +40,6 @@ def _text(stranger: StrangerView) -> str:
     if not stranger.is_ddhcp:
         advice = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {advice[0].lower()}{advice[1:]}"
     return (
-        f"Server {stranger.server} leases addresses of this node's ranges{example} without being its partner, so two "
+        f"Server {stranger.server} leases addresses of this server's ranges{example} without being its partner, so two "
         f"clients may get one address. {advice}"
     )

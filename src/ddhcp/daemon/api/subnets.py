@@ -21,7 +21,7 @@ _RELAY_ADVICE = {
     "relay-elsewhere": "the route to it uses another interface. If the routing is asymmetric and no untrusted host is "
     'on {link}, set dhcp.relay-interfaces = ["{link}"]',
     "no-subnet": 'no subnet matches it. Add a [[subnet]] for its clients with relays = ["{relay}"]',
-    "own-giaddr": "that address is this node's own. Stop relaying on that interface, or remove it from "
+    "own-giaddr": "that address is this server's own. Stop relaying on that interface, or remove it from "
     "client-interfaces",
 }
 
@@ -100,7 +100,7 @@ def _differences(node: Node, now: float) -> Iterator[Problem]:
         return
     absent = {peer.address for peer in node.inspect.known_peers(now) if peer.state != "up"}  # updated on return
     for address, found in [each for each in differences.items() if each[0] not in absent][:MAX_NAMED]:
-        text = f"Node {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
+        text = f"Server {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
         yield finding("plans-differ", text)
 
 

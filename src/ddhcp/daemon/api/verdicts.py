@@ -70,7 +70,7 @@ def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: fl
     if peer.is_running:
         link = "client" if peer.is_on_client_link else "server"
         raise RequestError(
-            f"{label(peer)} is still heard on the {link} link; repair the server link, or stop that node", "conflict"
+            f"{label(peer)} is still heard on the {link} link; repair the server link, or stop that server", "conflict"
         )
     return peer
 
@@ -78,7 +78,7 @@ def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: fl
 def _find_peer(node: Node, wanted: str, absentees: Absentees, now: float) -> ReplicaPeerView:
     """Look a peer up by name, node id, or its address on the server link or a client link."""
     if not wanted:
-        raise RequestError('"node" must be the name or address of a peer')
+        raise RequestError('"server" must be the name or address of another server')
     try:
         key = str(ip_address(wanted.partition("%")[0]))
     except ValueError:
@@ -101,8 +101,8 @@ def _find_peer(node: Node, wanted: str, absentees: Absentees, now: float) -> Rep
         if peer.address in aliased or key in (peer.name.lower(), address_text(peer.address), address_text(peer.locator))
     ]
     if not found:
-        raise RequestError(f"{wanted!r} is no peer of this node; its peers: {labels(peers) or 'none'}", "not-found")
+        raise RequestError(f"{wanted!r} is none of the other servers: {labels(peers) or 'none is known'}", "not-found")
     if len(found) > 1:
         addresses = ", ".join(f"{address_text(peer.address)} ({peer.state})" for peer in found[:MAX_NAMED])
-        raise RequestError(f"{wanted!r} matches several peers; give an address: {addresses}", "conflict")
+        raise RequestError(f"{wanted!r} matches several servers; give an address: {addresses}", "conflict")
     return found[0]

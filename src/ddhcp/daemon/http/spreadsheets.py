@@ -38,7 +38,7 @@ async def export_clients(queries: Queries, *, family: str) -> Response:
     write_leases(file, found["clients"], ipv6=family != "4")
     nodes = found["nodes"]
     is_incomplete = nodes["missing"] or nodes["waiting"] or nodes["too_many_clients"]
-    return _csv(file, "clients of nodes that did not report all of theirs" if is_incomplete else "")
+    return _csv(file, "clients of servers that did not report all of theirs" if is_incomplete else "")
 
 
 def _csv(file: io.StringIO, omitted: str) -> Response:

@@ -108,5 +108,7 @@ def _source_option(address: bytes) -> tuple[int, int, bytes]:
 def describe_port_error(port: int, error: OSError) -> str:
     """Explain why the port cannot be opened, and what helps."""
     if error.errno == errno.EADDRINUSE:
-        return f"UDP port {port} is taken; stop the program that uses it, or set another swarm.routed-port on all nodes"
+        return (
+            f"UDP port {port} is taken; stop the program that uses it, or set another swarm.routed-port on all servers"
+        )
     return f"UDP port {port} (swarm.routed-port) cannot be opened: {error.strerror or error}"

@@ -151,7 +151,7 @@ def check_at_start(interface: Interface) -> None:
         if error.errno == errno.EADDRNOTAVAIL:  # the address was removed just now
             return
         if error.errno == errno.EADDRINUSE:
-            why = f"UDP ports {MULTICAST_PORT} and {UNICAST_PORT} are taken by another node; stop that one first"
+            why = f"UDP ports {MULTICAST_PORT} and {UNICAST_PORT} are taken by another server; stop that one first"
         elif error.errno in (errno.EPERM, errno.EACCES):
             why = f"{error.strerror}; run as root or with the capability CAP_NET_RAW (binding to an interface)"
         else:

@@ -17,7 +17,7 @@ DASHBOARD_PORT = 8067
 _INIT = """\
 Set up and start the first server: configuration, key, token and service.
 On a terminal it asks for what is not given. It takes over the leases and the
-policy of an earlier ddhcp on the interface. Run it again to see the
+settings of an earlier ddhcp on the interface. Run it again to see the
 dashboard's address and the command for further servers, or on any server to
 add --domain, --answer-dns, --http, --notify or --tls."""
 _INIT_EXAMPLES = """\

@@ -202,7 +202,7 @@ class _Setup:
             raise StartError(f"{instance.config} names no swarm.key-file; add it, or remove swarm.wait-for-policy")
         if secret is not None and secret != signing_secret(Path(key_file)):
             raise StartError(
-                "this server belongs to a swarm with another key; to discard its leases and policy, run:\n"
+                "this server belongs to a swarm with another key; to discard its leases and settings, run:\n"
                 f"  ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
             )
 
@@ -238,7 +238,7 @@ class _Setup:
         earlier = find_predecessor(instance, self._links)
         if earlier.peers and not self._is_join:
             raise StartError(
-                f"the running ddhcp has peers ({', '.join(earlier.peers[:4])}), which a new key would cut off; stop "
+                f"the running ddhcp has partners ({', '.join(earlier.peers[:4])}), which a new key would cut off; stop "
                 "them, run this again, and then `ddhcp join` on each"
             )
         options = self._options

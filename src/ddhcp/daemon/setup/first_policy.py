@@ -80,5 +80,5 @@ def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mappin
             subnet = edits.set_subnet(policy, each.network, fields)
             policy |= {key: value for key, value in subnet.items() if value is not None}
     text = document.write(policy)
-    document.read(text, "the policy")
+    document.read(text, "the shared configuration")
     return text

@@ -109,7 +109,8 @@ def text(result: Object, *, with_join_command: bool) -> str:
         lines.append(f"Alerts     {', '.join(result['alerts'])}; to test: ddhcpctl test-alert")
     else:
         lines.append("Alerts     none; to hear of a failure: ddhcp init --notify URL")
-    lines += ["Status     ddhcpctl status", "Policy     ddhcpctl config show", f"Settings   {result['config']}"]
+    lines += ["Status     ddhcpctl status", "Settings   shared configuration: ddhcpctl config show"]
+    lines.append(f"           of this server alone: {result['config']}")
     if result["unit"]:
         lines.append(f"Service    {result['unit']}, starts at boot")
     else:

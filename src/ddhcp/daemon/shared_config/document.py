@@ -24,7 +24,7 @@ from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key
 from .records import LABEL, ORDER, Values
 
 _Convert = Callable[[Any], object]  # from a setting's value to TOML
-_INACTIVE = "# Not in force on this node, which apply accepts: "
+_INACTIVE = "# Not in force on this server, which apply accepts: "
 # Settings with one record per item.
 _LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key, LABELS.key)
 

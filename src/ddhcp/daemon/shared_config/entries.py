@@ -111,7 +111,7 @@ def parse(key: str, value: str) -> Any:
     if key.startswith(OPTION):
         options = dhcp.GLOBAL_OPTIONS.kind.read({key.removeprefix(OPTION): raw})
         if OPT_SERVER_ID in options:
-            raise ValueError("each node has its own server identifier; set it in the node's file")
+            raise ValueError("each server has its own server identifier; set it in the server's file")
         return options
     if key.startswith(OPTION6):
         return dhcp.GLOBAL_OPTIONS6.kind.read({key.removeprefix(OPTION6): raw})

@@ -24,7 +24,7 @@ from .storage import ConfigFile
 
 MAX_QUEUED: Final = 64  # edits and merges; more are refused
 _MAX_LOGGED: Final = 16  # conflicts per change
-_OPTED_OUT: Final = "this node has opted out (swarm.shared-config or swarm.shared-reservations); use another node"
+_OPTED_OUT: Final = "this server has opted out (swarm.shared-config or swarm.shared-reservations); use another server"
 NEEDS_KEY: Final = "this change needs a swarm key; create one with: ddhcpctl key generate"
 
 

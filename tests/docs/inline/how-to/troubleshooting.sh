@@ -10,7 +10,7 @@ fails_with() {
     grep "$1" /tmp/ddhcp-docs/error
 }
 stop() { kill "$1" && tail --pid="$1" -s 0.1 -f /dev/null; }
-fails_with "UDP ports 1234 and 1235 are taken by another node"
+fails_with "UDP ports 1234 and 1235 are taken by another server"
 stop "$(ss -Hulpn sport = :1234 | sed -n '1s/.*pid=\([0-9]*\).*/\1/p')"
 dnsmasq --port=0 --user=root --pid-file=/run/ddhcp/dnsmasq.pid --conf-file=/dev/null --dhcp-range=192.168.1.50,192.168.1.60 \
     --dhcp-leasefile=/run/ddhcp/dnsmasq.leases

@@ -41,7 +41,7 @@ def network_options(
     replaced = replaced_options(network, configured) if subnet is not None else ()
     found |= {code: option for code, option in given.items() if code not in replaced}
     if link is not None and c.OPT_SERVER_ID not in configured:
-        found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this node")
+        found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this server")
     if subnet is not None:
         own: Mapping[int, bytes] = subnet.profile.options
         if subnet.routers:
@@ -105,9 +105,9 @@ def _routers(
     if gateway := default_gateway(routes):
         return GivenOption(_bytes([gateway]), f"{DEFAULT}the default route among the routes")
     if around.gateway in network:
-        return GivenOption(_bytes([around.gateway]), f"{DEFAULT}the router that this node uses itself")
+        return GivenOption(_bytes([around.gateway]), f"{DEFAULT}the router that this server uses itself")
     if around.forwards and (own := own_address(link, network)) in network:
-        return GivenOption(_bytes([own]), f"{DEFAULT}this node, which forwards packets")
+        return GivenOption(_bytes([own]), f"{DEFAULT}this server, which forwards packets")
     return None
 
 
@@ -117,9 +117,9 @@ def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool
     around = link.surroundings
     own = own_address(link, network)
     if own in around.answers_at and (own in network or has_router):
-        return GivenOption(_bytes([own]), f"{DEFAULT}this node, which has a name server")
+        return GivenOption(_bytes([own]), f"{DEFAULT}this server, which has a name server")
     servers = [server for server in around.name_servers if server in network or has_router]
-    return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this node uses itself") if servers else None
+    return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this server uses itself") if servers else None
 
 
 def addresses_in(value: bytes) -> list[Address]:

@@ -29,7 +29,7 @@ Row = dict[str, Any]
 
 _NOTHING_OF_IPV4: Final[Answer] = {"lease": None, "block": None, "decisions": []}
 # The decision log has the terms of DHCPv4 and of the swarm protocol.
-_MESSAGES: Final = {"DISCOVER": "SOLICIT", "RENEWLEASE": "REQUEST via a peer"}
+_MESSAGES: Final = {"DISCOVER": "SOLICIT", "RENEWLEASE": "REQUEST via another server"}
 _OUTCOMES: Final = OUTCOMES | {
     "offered": "answered with an Advertise",
     "granted": "granted",
@@ -37,7 +37,7 @@ _OUTCOMES: Final = OUTCOMES | {
     "waiting": "not served",
 }
 _REASONS: Final = {
-    "no-free-address": "this node had no free address or prefix",
+    "no-free-address": "this server had no free address or prefix",
     "no-subnet": "no IPv6 subnet matches the client's interface or relay, or the relay is not listed",
     "relay-elsewhere": "its relay's message came by an interface that does not lead to that relay",
     "wrong-network": "it is outside the ranges and prefix pools of the client's subnet",
@@ -100,19 +100,19 @@ class Explainer:
             for pool in subnet.prefix_pools:
                 if pool.prefix.overlaps(wanted):
                     return f"{wanted} is not one of the /{pool.length} prefixes that are delegated from {pool.prefix}."
-        return f"{wanted} is no address or delegated prefix of this node's IPv6 subnets; see `ddhcpctl subnets`."
+        return f"{wanted} is no address or delegated prefix of this server's IPv6 subnets; see `ddhcpctl subnets`."
 
     def _management(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
         """Say which node answers for a slot."""
         block = self._node.inspect.block_at(slot, now)
         if block is not None and block.state == BlockState.CLAIMED:
-            found = [f"It is managed by {node_text(self._node.inspect, block.owner_address)} and its replicas."]
+            found = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]
         elif block is not None and block.state == BlockState.OURS:
-            found = ["This node and its replicas manage it." if is_bound else "It has no lease, and is this node's."]
+            found = ["Its block belongs to this server." if is_bound else "It has no lease, and is this server's."]
         else:
-            found = [] if is_bound else ["It has no lease. A node claims it when it needs more."]
+            found = [] if is_bound else ["It has no lease. A server claims it when it needs more."]
         if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
-            found.append(f"For it, this node is {block.service}: {block.meaning}.")
+            found.append(f"For it, this server is {block.service}: {block.meaning}.")
         return found
 
     def client(self, duid: bytes) -> Answer:

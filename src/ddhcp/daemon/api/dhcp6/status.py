@@ -75,5 +75,5 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Pr
         yield finding(
             "interface-unserved",
             f"DHCPv6 clients on {listed(links)} get no reply, and no interface is in {listed(idle)}. If that is their "
-            f'subnet, give this node an address in it, or set interface = "{links[0]}" in its [[subnet]].',
+            f'subnet, give this server an address in it, or set interface = "{links[0]}" in its [[subnet]].',
         )

@@ -57,7 +57,7 @@ async def _write_config(queries: Queries, arguments: Arguments) -> Object:
         raise unsupported("filename")
     status = await queries.command("status")
     if status["store"] == "memory":
-        raise RequestError("this node keeps nothing on disk; start it with --store")
+        raise RequestError("this server keeps nothing on disk; start it with --store")
     if unsaved := [each["text"] for each in status["problems"] if each["name"] == "config-not-saved"]:
         raise RequestError(unsaved[0])
     return reply("Every change is on disk already.")

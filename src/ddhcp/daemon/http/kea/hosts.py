@@ -190,7 +190,7 @@ async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, dev
 
 def _require_editable(row: Object) -> None:
     if not row["shared"]:
-        raise RequestError(f"the reservation of {row['name']} is in this node's own file; change it there and reload")
+        raise RequestError(f"the reservation of {row['name']} is in this server's own file; change it there and reload")
     if len(row["macs"] or _devices(row)) != 1 or len(row["subnets"]) != 1:
         raise unsupported("changing a reservation that has not exactly one identifier and one subnet")
 

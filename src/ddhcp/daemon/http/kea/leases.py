@@ -40,9 +40,9 @@ async def collect(queries: Queries) -> Object:
 
 def _require_complete(nodes: Object) -> None:
     if nodes["too_many_clients"]:
-        raise Incomplete("the list of leases is incomplete: the other nodes have more than this one collects")
+        raise Incomplete("the list of leases is incomplete: the other servers have more than this one collects")
     if nodes["waiting"]:
-        raise Incomplete("the list of leases is incomplete: other nodes are still sending theirs; try again")
+        raise Incomplete("the list of leases is incomplete: other servers are still sending theirs; try again")
     if len(missing := nodes["missing"]) + nodes["missing_left_out"] > nodes["taken_over"]:
         names = ", ".join(f"{each['name'] or each['address']} ({each['why']})" for each in missing[:5])
         raise Incomplete(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")

@@ -37,12 +37,12 @@ from .subnets import subnets_on
 
 _RELAYED: Final = bytes((RELAY_FORWARD,))
 _NO_PREFIX: Final = (
-    "this node has no preferred address in a /64 there, which the subnet ::/64 could follow; check the router's "
-    "prefix, and that this node takes an address from it"
+    "this server has no preferred address in a /64 there, which the subnet ::/64 could follow; check the router's "
+    "prefix, and that this server takes an address from it"
 )
 _NO_SUCH_INTERFACE: Final = (
     "the subnet ::/64 names it, but it is no client interface; if it has another name here, repeat that [[subnet]] "
-    "with that interface in this node's own file"
+    "with that interface in this server's own file"
 )
 _UDP_HEADER: Final = struct.Struct("!HHHxx")
 

@@ -34,8 +34,8 @@ function verdict({ data, error }) {
     return ["ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."];
   }
   if (single) return ["warning", "Not redundant", some(single, "only one server")];
-  if (unreplicated) return ["warning", "Degraded", `Too few replicas for ${plural(unreplicated, "lease")}.`];
-  if (up.length < peers.length) return ["warning", "Degraded", `${count(up.length)} of ${plural(peers.length, "failover peer")} up.`];
+  if (unreplicated) return ["warning", "Degraded", `Too few copies for ${plural(unreplicated, "lease")}.`];
+  if (up.length < peers.length) return ["warning", "Degraded", `${count(up.length)} of ${plural(peers.length, "other server")} up.`];
   if (unproven) return [null, "Unproven", `${some(unproven, "no evidence yet that clients reach two servers")} A check finds out.`];
   return ["ok", "Redundant", "In every subnet, clients' messages reach at least two servers."];
 }

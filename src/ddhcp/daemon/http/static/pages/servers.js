@@ -31,7 +31,7 @@ function Peer({ peer, failover }) {
     failover?.client_address ?? peer.reached_at,
     `heard ${duration(failover?.silent_s ?? peer.heard_ago_s)} ago`,
     peer.loss > 0 && `${Math.round(peer.loss * 100)}% loss`,
-    failover && (failover.partner ? "failover partner" : "keeps replicas"),
+    failover && (failover.partner ? "failover partner" : "keeps copies of leases"),
   ];
   const mayChange = useMayChange();
   const advice = command ? `\`${command}\`` : "";
