@@ -50,6 +50,8 @@ def host(number: int) -> tuple[str, str]:
 
 def _ddhcp_settings(scenario: Scenario) -> list[str]:
     lines = [f"dhcp.lease-time = {LEASE_TIME_S}"]
+    if scenario.writes_renewals:
+        lines.append("store.renewal-slack = 0")
     if scenario.is_routed:
         lines.append(f'swarm.peers = ["{LONG_LINE[1]}", "{LONG_LINE[2]}"]')
     if scenario.is_dns:
@@ -110,6 +112,8 @@ def _kea(place: Place, changes: Mapping[str, object] = {}) -> Start:
         f"subnet{version}": [{"id": 1, **_kea_subnet(scenario)}],
         "loggers": [log],
     }
+    if scenario.writes_renewals:
+        settings["cache-threshold"] = 0.0
     if scenario.servers > 1:
         hosts = [LONG_LINE[1], LONG_LINE[2]] if scenario.is_routed else [server_address(0), server_address(1)]
         settings["hooks-libraries"] = kea.ha_hooks("hot-standby", place.number, hosts, _QUICK_START)
@@ -129,6 +133,7 @@ def _isc(place: Place) -> Start:
     (home / "leases").touch()
     (home / "dhcpd.conf").write_text(
         f"authoritative;\nping-check off;\ndefault-lease-time {LEASE_TIME_S};\nmax-lease-time {LEASE_TIME_S};\n"
+        "dhcp-cache-threshold 0;\n"
         f"subnet {ADDRESS.network.network_address} netmask {ADDRESS.netmask} {{\n"
         f"  range {' '.join(_POOL)};\n  option routers {ADDRESS.ip};\n}}\n"
     )

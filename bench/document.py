@@ -27,6 +27,7 @@ from bench.scenarios import (
     RELAYED,
     SCENARIOS,
     SINGLE,
+    UNWRITTEN,
     Scenario,
 )
 from bench.statistics import Spread, ratios, spread
@@ -37,8 +38,17 @@ MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 NOT_MEASURED = "not measured"
 _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
+_FULL = [each for each in _DHCP if not each.is_brief]
+_WRITTEN = [each for each in _DHCP if each.writes_renewals]
+_UNWRITTEN = [each for each in _DHCP if not each.writes_renewals]
 _WAITS = {SINGLE.name: ("burst",), RELAYED.name: ("burst", "first"), IPV6.name: ("burst", "first")}
-_PLACES = {SINGLE.name: "on one server", PAIR.name: "as a pair", RELAYED.name: "behind relays", IPV6.name: "for DHCPv6"}
+_PLACES = {
+    SINGLE.name: "on one server",
+    PAIR.name: "as a pair",
+    RELAYED.name: "behind relays",
+    IPV6.name: "for DHCPv6",
+    UNWRITTEN.name: "for renewals that need no write",
+}
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
@@ -123,7 +133,7 @@ def _bursts(results: Results) -> str:
         return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
 
     heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "their retransmissions", "ramp-up: new clients /s"]
-    return _table(heads, map(row, _DHCP))
+    return _table(heads, map(row, _FULL))
 
 
 def _first_clients(results: Results) -> str:
@@ -148,7 +158,7 @@ def _waiting(results: Results) -> str:
 
 def _conditions(results: Results) -> str:
     """Say how many rounds count, how idle the machine was, and how many runs do not count."""
-    found = [_ratio(results, each, "answers" if each.is_dns else "acquire") for each in SCENARIOS.values()]
+    found = [_ratio(results, each, "answers" if each.is_dns else "renew") for each in SCENARIOS.values()]
     counts = [each.runs for each in found if each] or [0]
     span = " to ".join(map(str, sorted({min(counts), max(counts)})))
     runs = [run for key in results["runs"] for run in undisturbed(results, key)]
@@ -187,8 +197,8 @@ def _variants(results: Results) -> str:
             figure("burst", "slowest_ms"),
         ]
 
-    heads = ["new clients /s", "ratio to Kea", "CPU µs each", "renewals /s", "ratio to Kea", "slowest of a burst, ms"]
-    return _table(["one server", *heads], map(row, (DDHCP, *SINGLE.variants)))
+    heads = ["new clients /s", "ratio to Kea", "CPU µs each", "written renewals /s", "ratio to Kea"]
+    return _table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
 
 
 def _others(results: Results) -> str:
@@ -197,7 +207,7 @@ def _others(results: Results) -> str:
         [PROGRAM_TITLES[program], *(_median(results, f"{SINGLE.name} {program}", *path) for path in figures)]
         for program in SINGLE.others
     )
-    return _table(["one server, one run", "new clients /s", "renewals /s", "slowest of a burst, ms"], rows)
+    return _table(["one server, one run", "new clients /s", "written renewals /s", "slowest of a burst, ms"], rows)
 
 
 def _management(results: Results) -> str:
@@ -218,6 +228,23 @@ def _management(results: Results) -> str:
         for name, title in titles.items()
     )
     return _table([f"{leases} leases, {hosts} reservations", "seconds", "CPU seconds of both daemons"], rows)
+
+
+def _pauses(results: Results) -> str:
+    titles = {
+        "reserve": "`reserve MAC ADDRESS`",
+        "option": "`config set` of a DHCP option",
+        "subnet": "`config merge` of one more subnet",
+        "status": "`status`",
+        "subnets": "`subnets`",
+        "apply": "the first `config apply` of the whole configuration",
+    }
+    subnets, hosts = (_median(results, "pauses", name) for name in ("subnets", "reservations"))
+    rows = (
+        [title, *(_median(results, "pauses", family, name, form="{:.2f}") for family in ("ipv4", "ipv6"))]
+        for name, title in titles.items()
+    )
+    return _table([f"{subnets} subnets, {hosts} reservations", "longest pause, s", "with IPv6, s"], rows)
 
 
 def _memory_mb(results: Results, case: str) -> str:
@@ -293,7 +320,7 @@ def _headlines(results: Results) -> str:
             rate = _median(results, f"{scenario.name} {ours}", phase, "per_s")
             return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea)" if found else NOT_MEASURED
 
-        return [title, cell("acquire"), cell("renew")]
+        return [title, cell("renew"), cell("acquire")]
 
     machine = results["machine"]
     lines = [
@@ -308,14 +335,15 @@ def _headlines(results: Results) -> str:
         f"and syncs only on PostgreSQL. The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "
         f"{_memory_mb(results, 'small')} with a small machine or pool."
     )
-    table = _table(["", "new clients /s", "renewals /s"], lines)
+    table = _table(["", "written renewals /s", "new clients /s"], lines)
     return f"{introduction}\n\n{table}\n\n{_where_kea_leads(results)}"
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {
     "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results)}"),
-    "new clients": lambda results: _comparisons(results, _DHCP, "acquire"),
-    "renewals": lambda results: _comparisons(results, _DHCP, "renew"),
+    "new clients": lambda results: _comparisons(results, _FULL, "acquire"),
+    "written renewals": lambda results: _comparisons(results, _WRITTEN, "renew"),
+    "renewals": lambda results: _comparisons(results, _UNWRITTEN, "renew"),
     "bursts": _bursts,
     "first clients": _first_clients,
     "waiting": _waiting,
@@ -323,6 +351,7 @@ SECTIONS: Mapping[str, Callable[[Results], str]] = {
     "others": _others,
     "dns": lambda results: _comparisons(results, [DNS], "answers"),
     "management": _management,
+    "pauses": _pauses,
     "memory": _memory,
     "details": _details,
     "headlines": _headlines,

@@ -21,7 +21,7 @@ from bench.closed_loop import ClosedLoop
 from bench.frames import mac
 from bench.lan_servers import PATIENCE_S, Servers
 from bench.network import RELAYED
-from bench.scenarios import DDHCP, PAIR
+from bench.scenarios import DDHCP, UNWRITTEN_PAIR
 from bench.servers import ADDRESS, compiled_environment, daemon_python
 from bench.throughput import WINDOW, serving
 from ddhcp.testbed import kernel
@@ -87,7 +87,7 @@ def _in_browser(servers: Servers, subnets: int, repeats: int) -> dict[str, dict[
 
 def measure(leases: int, reservations: int, subnets: int) -> dict[str, object]:
     """Lease and reserve that many addresses, and time each command. Raises OSError and CalledProcessError."""
-    with serving(PAIR, DDHCP, leases, _SETTINGS) as (servers, clients):
+    with serving(UNWRITTEN_PAIR, DDHCP, leases, _SETTINGS) as (servers, clients):
         bound = len(ClosedLoop(clients, WINDOW).acquire(range(leases)).whole_ns)
         home = servers.home(0)
         sheet = home / "hosts.csv"

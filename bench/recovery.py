@@ -9,7 +9,7 @@ import time
 
 from bench.clients import Clients
 from bench.closed_loop import ClosedLoop
-from bench.scenarios import DDHCP, PAIR
+from bench.scenarios import DDHCP, UNWRITTEN_PAIR
 from bench.servers import ADDRESS
 from bench.statistics import quantile_ms
 from bench.throughput import WINDOW, serving
@@ -20,7 +20,7 @@ LEASES = 40_000
 
 def measure(count: int) -> dict[str, float]:
     """Return the time to recover ``count`` leases, and the slowest renewal meanwhile. Raises OSError."""
-    with serving(PAIR, DDHCP, count) as (servers, clients):
+    with serving(UNWRITTEN_PAIR, DDHCP, count) as (servers, clients):
         assert isinstance(clients, Clients)
         loop = ClosedLoop(clients, WINDOW)
         leases = len(loop.acquire(range(count)).whole_ns)

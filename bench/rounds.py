@@ -13,6 +13,7 @@ MAX_OTHER_LOAD = 0.1  # the share of all cores that other programs and the hyper
 # The benchmarks of ddhcp alone, with the arguments for --tiny.
 ALONE = {
     "management": ("--leases", "200", "--reservations", "100", "--subnets", "5"),
+    "pauses": ("--subnets", "5", "--reservations", "20"),
     "waiting": ("--clients", "100"),
     "startup": ("--leases", "100"),
     "recovery": ("--leases", "200"),

@@ -18,7 +18,8 @@ class Scenario:
     """A network with one or two servers.
 
     ``rival`` and ``variants`` run in turn with ddhcp; ``others`` are measured only once. ``is_routed``: the servers
-    share no link. ``times_first_client``: the subnet's very first client is timed as well.
+    share no link. ``times_first_client``: the subnet's very first client is timed as well. ``writes_renewals``: the
+    servers store even the renewal of a lease that is seconds old. ``is_brief``: the run only serves to time renewals.
     """
 
     name: str
@@ -29,13 +30,19 @@ class Scenario:
     is_ipv6: bool = False
     is_dns: bool = False
     times_first_client: bool = False
+    writes_renewals: bool = False
+    is_brief: bool = False
     rival: str = KEA
     variants: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
 
 
-SINGLE = Scenario("single", "one server", variants=(UNPROBED, PURE, KEA_SYNCED), others=(ISC, DNSMASQ, CEILING))
-PAIR = Scenario("pair", "a pair", 2)
+SINGLE = Scenario(
+    "single", "one server", writes_renewals=True, variants=(UNPROBED, PURE, KEA_SYNCED), others=(ISC, DNSMASQ, CEILING)
+)
+PAIR = Scenario("pair", "a pair", 2, writes_renewals=True)
+UNWRITTEN = Scenario("unwritten", "one server", is_brief=True)
+UNWRITTEN_PAIR = Scenario("unwritten-pair", "a pair", 2, is_brief=True)
 RELAYED = Scenario("relayed", "one server, relayed", is_relayed=True, times_first_client=True)
 IPV6 = Scenario("ipv6", "DHCPv6, one server", is_ipv6=True, times_first_client=True)
 DNS = Scenario("dns", "DNS answers", is_dns=True, rival=DNSMASQ)
@@ -44,6 +51,8 @@ SCENARIOS = {
     for each in (
         SINGLE,
         PAIR,
+        UNWRITTEN,
+        UNWRITTEN_PAIR,
         RELAYED,
         Scenario("relayed-pair", "a pair, relayed", 2, is_relayed=True),
         Scenario("routed-pair", "a pair 20 ms apart, relayed", 2, is_relayed=True, is_routed=True),

@@ -78,6 +78,11 @@ def measure(scenario: Scenario, program: str, count: int = CLIENTS, phase_s: flo
     if scenario.is_dns:
         with running(scenario, program) as servers:
             return {"answers": dns_load.measure(servers, WINDOW, 2 * phase_s)}
+    if scenario.is_brief:
+        with serving(scenario, program, count) as (servers, clients):
+            ClosedLoop(clients, WINDOW, limit_s=2 * phase_s).acquire(range(count))
+            time.sleep(SETTLE_S / 2)
+            return {"renew": ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s).renew(range(count)).summary()}
     with _started(scenario, program, count + BURST + 1) as (servers, clients):
         first = None
         if scenario.times_first_client:

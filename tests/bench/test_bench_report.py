@@ -12,10 +12,12 @@ from bench.configurations import STARTS, Place
 from bench.machine import describe, machine, other_cpu_s
 from bench.rounds import NAMES, Job, rows, shortcomings
 from bench.run import JobError, measure, run_job
-from bench.scenarios import KEA, KEA_SYNCED, SINGLE
+from bench.scenarios import DDHCP, KEA, KEA_SYNCED, SINGLE, UNWRITTEN
 from bench.statistics import Spread, quantile_ms, ratios, spread
 
 from bench import run
+from ddhcp.settings import schema
+from ddhcp.settings.loader import parse
 
 MS = 10**6
 
@@ -119,6 +121,13 @@ def test_a_result_has_the_share_of_other_work(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(run, "other_cpu_s", iter((before, after)).__next__)
     monkeypatch.setattr(run, "run_job", lambda job, limit_s: {"per_s": 1})
     assert run.run_with_load(Job("", "", ()), 60.0) == {"per_s": 1, "other_load": 0.2}
+
+
+@pytest.mark.parametrize(("scenario", "has_slack"), [(SINGLE, False), (UNWRITTEN, True)])
+def test_only_the_rows_of_written_renewals_have_no_slack(tmp_path: Path, scenario, has_slack: bool) -> None:
+    STARTS[DDHCP](Place(scenario, 0, tmp_path, "5a" * 32))
+    settings = parse((tmp_path / "ddhcp.toml").read_bytes(), "ddhcp.toml")
+    assert (settings[schema.RENEWAL_SLACK] > 0) == has_slack
 
 
 @pytest.mark.parametrize("program", sorted(STARTS.keys() - {KEA, KEA_SYNCED}))  # only `make bench` unpacks Kea

@@ -110,6 +110,15 @@ def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
+def test_the_headline_is_the_written_renewal(write) -> None:
+    found = complete()
+    for written, unwritten in zip(found["runs"]["pair ddhcp"], found["runs"]["unwritten-pair ddhcp"], strict=True):
+        written["renew"], unwritten["renew"] = {"per_s": 6000}, {"per_s": 9000}
+    assert "| a pair, beside Kea's pair | 6,000 (6.0 " in write(found)[1]
+    assert "| a pair | 6,000 |" in SECTIONS["written renewals"](found)
+    assert "| a pair | 9,000 |" in SECTIONS["renewals"](found)
+
+
 def test_errors_are_named() -> None:
     assert "single ddhcp: 4 duplicate addresses" in " ".join(report(results(1000, 1000, duplicates=2)).split())
     assert "Errors" not in report(results(1000))

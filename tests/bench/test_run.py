@@ -22,6 +22,11 @@ def test_every_client_is_served(scenario: str, program: str) -> None:
     assert scenario != "ipv6" or found["first"]["bound"] == 1
 
 
+def test_a_client_is_renewed_during_every_command() -> None:
+    found = run_job(Job("", "bench.pauses", ALONE["pauses"]), LIMIT_S)
+    assert min(*found["ipv4"].values(), *found["ipv6"].values()) > 0
+
+
 def test_every_management_command_succeeds() -> None:
     found = run_job(Job("", "bench.management", ALONE["management"]), LIMIT_S)
     assert found["leases"] == 200
