@@ -1,7 +1,9 @@
 """Messages reach real servers through Apprise, and no error reveals a URL."""
 
 import socket
+import ssl
 from contextlib import closing
+from urllib.parse import quote
 
 import pytest
 
@@ -10,7 +12,8 @@ from ddhcp.daemon.alerts.delivery import deliver
 from ddhcp.daemon.alerts.destinations import MAX_URLS, read_destinations
 from ddhcp.daemon.alerts.messages import Message
 from ddhcp.daemon.setup.notify import wanted_destinations
-from support.receivers import MailServer, WebServer
+from support.certificates import make_certificate
+from support.receivers import PASSWORD, MailServer, WebServer
 
 MESSAGE = Message("[ddhcp] Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
 
@@ -35,6 +38,31 @@ def test_each_destination_gets_the_message_or_has_its_own_error():
     posted = {each["path"]: each for each in web.received}
     assert tuple(posted["/hook?key=SECRET"][key] for key in ("title", "message", "type")) == MESSAGE
     assert (posted["/"]["topic"], posted["/"]["message"]) == ("alarms", MESSAGE.body)
+
+
+def test_mail_and_chat_over_tls_trust_what_the_system_trusts(tmp_path, monkeypatch):
+    certificate, key = make_certificate(tmp_path)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    tls.load_cert_chain(certificate, key)
+    for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
+        monkeypatch.delenv(name, raising=False)
+    with closing(WebServer(tls=tls)) as web, closing(MailServer(tls=tls)) as mail:
+        letter = mail.url.replace("mailto://", "mailtos://ddhcp:{}@") + "&to=admin@example.org"
+        expected = {
+            f"https://{web.address}/hook": "",
+            f"ntfys://{web.address}/alarms?mode=private": "",
+            f"mmosts://{web.address}/token": "",
+            letter.format(quote(PASSWORD)): "",
+            letter.format("wrong"): "the mail server refuses the user or password",
+        }
+        jobs = [(url, MESSAGE) for url in expected]
+        assert deliver(jobs) == ["the server's certificate is not trusted"] * len(jobs)
+        monkeypatch.setenv("SSL_CERT_FILE", certificate)
+        assert deliver(jobs) == list(expected.values())
+    assert [each["subject"] for each in mail.received] == [MESSAGE.title]
+    posted = {each["path"]: each for each in web.received}
+    assert posted["/hook"]["title"] == posted["/"]["title"] == MESSAGE.title
+    assert MESSAGE.title in posted["/hooks/token"]["text"]
 
 
 @pytest.mark.parametrize(

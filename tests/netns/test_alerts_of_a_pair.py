@@ -36,7 +36,9 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     webhook = f"http://{web.address}/SECRET"
     started = first.json(f"ddhcp init --notify {webhook} --notify '{mail.url}&to=admin@example.org'")
     assert started["alerts"] == ["URL 1 (http)", "URL 2 (mailto)"]
-    second.run(started["join_command"])
+    assert second.json(f"{started['join_command']} --notify {webhook}")["alerts"] == ["URL 1 (http)"]
+    second.run("ddhcpctl test-alert; ddhcp init --notify none")
+    assert web.received.pop()["title"] == "[ddhcp] cellar: Test"
     assert "--notify" in second.run("ddhcpctl test-alert", status=2).stderr
     instance = second.json("ddhcpctl status")["instance"]
     second.run("ddhcp init --notify -", given=webhook)

@@ -7,16 +7,21 @@ import email
 import email.policy
 import json
 import threading
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from aiosmtpd.smtp import SMTP
+from aiosmtpd.smtp import SMTP, AuthResult
+
+PASSWORD = "p@ss"
 
 
 class WebServer(ThreadingHTTPServer):
     """Keeps each posted JSON object, with its "path". Answers 503 under /broken."""
 
-    def __init__(self, host="127.0.0.1", port=0):
+    def __init__(self, host="127.0.0.1", port=0, tls=None):
         super().__init__((host, port), _Handler)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.address, self.received = f"{host}:{self.socket.getsockname()[1]}", []
         threading.Thread(target=self.serve_forever, args=(0.05,)).start()
 
@@ -39,12 +44,17 @@ class _Handler(BaseHTTPRequestHandler):
         pass
 
 
-class MailServer:
-    """Keeps each mail. Refuses those to nobody@example.org."""
+def _log_in(server, session, envelope, mechanism, given):
+    return AuthResult(success=given.password == PASSWORD.encode(), handled=False)
 
-    def __init__(self, host="127.0.0.1"):
+
+class MailServer:
+    """Keeps each mail. Refuses those to nobody@example.org. With ``tls``, it demands STARTTLS and PASSWORD."""
+
+    def __init__(self, host="127.0.0.1", tls=None):
         self._loop = loop = asyncio.new_event_loop()
-        self._server = loop.run_until_complete(loop.create_server(lambda: SMTP(self, hostname="mail"), host, 0))
+        session = partial(SMTP, self, hostname="mail", tls_context=tls, auth_required=bool(tls), authenticator=_log_in)
+        self._server = loop.run_until_complete(loop.create_server(session, host, 0))
         self.received = []
         self.url = f"mailto://{host}:{self._server.sockets[0].getsockname()[1]}?from=ddhcp@example.org"
         self._thread = threading.Thread(target=loop.run_forever)

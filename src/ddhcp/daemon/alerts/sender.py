@@ -6,6 +6,7 @@ import json
 import logging
 import os
 import re
+import ssl
 import sys
 import threading
 import time
@@ -64,6 +65,8 @@ def _send(service: Any, title: str, body: str, kind: str) -> str:
 
 def main() -> None:
     """Run all jobs at once, so that a service that hangs delays no other."""
+    if trusted := ssl.get_default_verify_paths().cafile:  # requests' own list lacks a site's private authority
+        os.environ.setdefault("REQUESTS_CA_BUNDLE", trusted)
     logger = logging.getLogger("apprise")
     jobs = [(_service(url), message) for url, message in json.load(sys.stdin)]
     logger.addHandler(_Collector())
