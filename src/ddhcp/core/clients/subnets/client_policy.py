@@ -241,7 +241,11 @@ class PolicyResolver(Component):
         for link in self.links.values():
             for scope in self.subnets.on_links[link.name]:
                 network = self._network(link, scope)
-                found.append(NetworkView(link.name, str(network), self._options(link, scope, network)))
+                options = self._options(link, scope, network)
+                broadcast = _overlaid(options, [], network)[c.OPT_BROADCAST]
+                if broadcast != options[c.OPT_BROADCAST].value:
+                    options[c.OPT_BROADCAST] = GivenOption(broadcast, "follows from the subnet mask")
+                found.append(NetworkView(link.name, str(network), options))
         return found
 
     def _is_in_subnet_of(self, address: Address, scope: ScopeNumber) -> bool:
