@@ -24,7 +24,7 @@ from .setting import Check, Entries, Problem, Setting, Settings
 from .value_types import BOOLEAN, INTERFACE, PATH, STORE, BadValue, Choice, Integer, ListOf, Text, excerpt
 
 MAX_BLOCK_BITS = 7
-MAX_CLIENT_INTERFACES = 256  # each needs two sockets
+MAX_CLIENT_INTERFACES = 256  # each needs several sockets, and the daemon may open 4,096 files
 MAX_SPARE_LEASES = 65536  # more would be most of a pool
 MAX_HTTP_NAMES = 16
 MAX_PEERS = 64  # naming one member is enough
