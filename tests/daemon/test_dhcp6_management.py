@@ -308,6 +308,17 @@ def test_a_held_prefix_is_not_delegated(make):
     assert "in no range" in lan.servers[0].ctl("reserve", "2001:db8:9::1", status=2)
 
 
+def test_a_full_prefix_pool_is_no_problem_while_another_has_room(make):
+    pools = (PrefixPool(prefix("2001:db8:2::/56"), 56), PrefixPool(prefix("2001:db8:3::/56"), 56))
+    lan = make(policy=Policy(subnets6=(replace(SUBNET, prefix_pools=pools),)))
+    for is_full in (False, True):
+        assert lan.client(kinds=(PD,)).boot()
+        lan.pass_time(15)
+        problems = str(lan.servers[0].json("status")["problems"])
+        assert ("pool-full" in problems) == is_full
+    assert "2001:db8:2::/56, 2001:db8:3::/56 (2 of 2 taken)" in problems
+
+
 def test_a_full_pool_and_its_unserved_client_are_reported(make):
     pools = (PrefixPool(prefix("2001:db8:2::/55"), 56),)
     small = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),), prefix_pools=pools)

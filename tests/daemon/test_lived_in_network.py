@@ -33,6 +33,18 @@ def test_each_device_gets_what_the_configuration_promises(lived_in: LivedInLan) 
     assert fill(lived_in) == FREE_AT_HOME
 
 
+def test_a_pool_is_called_full_exactly_if_a_new_client_gets_nothing(lived_in: LivedInLan) -> None:
+    def full() -> str:
+        lived_in.pass_time(15)
+        return "".join(x["text"] for x in lived_in.servers[0].json("status")["problems"] if x["name"] == "pool-full")
+
+    assert not full(), "the annex is full, but its relay agent has a second subnet"
+    fill(lived_in)
+    assert f"free in {HOME}0/24 (39 of 39 taken), so" in full(), "the phones' range helps no other device"
+    assert list(takewhile(lived_in.residents.boot, (newcomer(n, ANNEX) for n in count(20))))
+    assert f"{ANNEX}0/24, 192.168.4.0/24 (23 of 23 taken)" in full()
+
+
 @pytest.mark.parametrize("dead", [0, 1])
 def test_either_server_alone_keeps_all_devices(lived_in: LivedInLan, dead: int) -> None:
     residents = lived_in.residents

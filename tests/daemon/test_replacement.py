@@ -15,7 +15,7 @@ from ddhcp.core import Node
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.redundancy import redundancy_problems
 from ddhcp.daemon.api.verdicts import declare_peer_down, retire_peer
-from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
+from ddhcp.daemon.cluster.evidence import ASK_EVERY_S, Evidence
 from support.managed_lan6 import ManagedLan6, Server
 from support.virtual_lan import VirtualLan
 
@@ -98,14 +98,15 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
         lan._boot(number + 1)
         lan.run_for(120)
     node, feed = lan.nodes[0], partial(lan.feed, 0)
+    evidence = Evidence(node, lambda peer, message: None)
 
     def warnings():
         return " ".join(each.text for each in redundancy_problems(node.inspect.redundancy(lan.now)))
 
     for _ in range(ghosts):
         (name,) = shlex.split(re.findall("`ddhcpctl retire ([^`]+)`", warnings())[0])
-        declare_peer_down(node, feed, {"node": name}, lan.now)
-        retire_peer(node, feed, {"node": name}, {}, lan.now)
+        declare_peer_down(node, feed, {"node": name}, evidence, lan.now)
+        retire_peer(node, feed, {"node": name}, evidence, lan.now)
     assert "No contact" not in warnings()
     with pytest.raises(RequestError, match="is up"):
-        retire_peer(node, feed, {"node": "rack 1-0101"}, {}, lan.now)
+        retire_peer(node, feed, {"node": "rack 1-0101"}, evidence, lan.now)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import re
 import tomllib
-from ipaddress import IPv4Address
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
@@ -30,13 +31,14 @@ def network(tmp_path_factory):
         name: interfaces.Interface(name, 1, b"\2\0\0\0\0\1", 1500, True, (int(IPv4Address(f"{link}2")), 24), None)
         for name, link in (("client0", HOME), ("guest0", GUESTS))
     }
+    links["client0"] = replace(links["client0"], ipv6=((int(IPv6Address(f"{PREFIX}2")), 64),))
     with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as resources:
         patch.setattr(interfaces, "get_interface", links.get)
         patch.setattr("ddhcp.daemon.config_review.detect_network_defaults", lambda interface: None)
         lan = LivedInLan(tmp_path_factory.mktemp("lan"), patch, resources)
         reload(lan.servers[0], 'client-interfaces = ["client0", "guest0"]')
-        lan.servers[0].api.cluster.evidence.addresses = lambda: [f"{HOME}2", f"{GUESTS}2", "10.7.0.2"]
-        lan.servers[1].api.cluster.evidence.addresses = lambda: [f"{HOME}3", f"{GUESTS}3"]
+        lan.servers[0].api.cluster.evidence.addresses = lambda: [f"{HOME}2", f"{GUESTS}2", "10.7.0.2", "fd07::2"]
+        lan.servers[1].api.cluster.evidence.addresses = lambda: [f"{HOME}3", f"{GUESTS}3", f"{PREFIX}3"]
         lan.pass_time(15)
         yield lan
 
@@ -101,6 +103,14 @@ def test_a_global_range_moves_that_of_its_subnet(network, attic):
         ('options.dns-servers = "127.0.0.1"', "DNS server at 127.0.0.1"),
         ('options.dns-servers = ["192.168.1.53", "::1"]', "DNS server at ::1"),
         ('options.dns-servers = "192.168.1.3"', "while cellar is down"),
+        ('options.dns-servers = ["192.168.1.53", "::3"]', f"{PREFIX}/64, resolve no name while cellar is down"),
+        ('subnet = [{ network = "fd09::/64" }]', "subnet fd09::/64: no server has an address"),
+        ('subnet = [{ network = "fd07::/64" }]', "give one to cellar"),
+        (
+            '[[subnet]]\nnetwork = "::/64"\ninterface = "client0"\n'
+            'prefix-pools = [{ prefix = "2001:db8:77::/56", length = 60 }]',
+            "does not belong to the link's present prefix",
+        ),
         ("dhcp.lease-time = 12", "dhcp.lease-time: with leases of 12 seconds"),
         (f'reservation = [{{ mac = "{MAC}", lease-time = 5 }}]', f"reservation {MAC}: lease-time: "),
         ('dhcp.ranges = "192.168.1.20-192.168.1.29"', "has no effect"),
@@ -119,6 +129,17 @@ def test_a_device_gets_a_name_without_a_fixed_address(network, attic):
     residents.renew([residents.devices["laptop"]])
     assert residents.acks["laptop"].options[OPT_HOSTNAME] == b"study"
     assert [row["address"] for row in attic.ask("reservations")["shared"] if row["name"] == "study"] == [None]
+
+
+def test_the_listed_broadcast_address_is_that_of_the_replies(network, attic):
+    attic.ask("config-merge", toml=f'subnet = [{{ network = "{HOME}0/24", options.subnet-mask = "255.255.0.0" }}]')
+    assert re.search(r"28 +\S+ +192\.168\.255\.255 +follows from the subnet mask", attic.ctl("options"))
+
+
+def test_a_partner_is_known_by_each_of_its_addresses(attic):
+    for address in (f"{HOME}3", f"{GUESTS}3", f"{PREFIX}0003"):
+        with pytest.raises(ValueError, match="cellar is up"):
+            attic.ask("peer-down", node=address)
 
 
 def test_a_difference_lists_only_the_changed_fields(attic):

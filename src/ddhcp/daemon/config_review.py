@@ -9,13 +9,14 @@ import contextlib
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from ipaddress import IPv4Address, ip_network
+from ipaddress import ip_address, ip_network
 from typing import Final
 
 from ..core import Node, NodeConfig
 from ..core.address_set import AddressSet
 from ..core.clients.subnets.network_options import replaced_options
-from ..core.events import ClientLink, ClientLinkUp
+from ..core.events import ClientLink, ClientLink6, ClientLink6Up, ClientLinkUp
+from ..core.inspection.prefix_pools import prefix_pool_faults
 from ..core.inspection.reach import SubnetReach, Told
 from ..dhcp import option_name
 from ..settings import Entry, Settings, dhcp, schema
@@ -26,7 +27,7 @@ from ..settings.setting import Problem
 from .core_config import network_mismatches, network_warnings
 from .links.client_link import client_link
 from .links.host_network import detect_network_defaults
-from .links.interfaces import Interface, host_addresses, interfaces_with_ipv4
+from .links.interfaces import Interface, get_interface, host_addresses, interfaces_with_ipv4
 from .shared_config.entries import DENY, RESERVATION, TABLES, table_key
 from .shared_config.host_index import whole
 from .shared_config.overlay import Effective
@@ -46,6 +47,7 @@ class Site:
 
     clients: Sequence[Interface]  # the ready ones of ``client-interfaces``
     links: Sequence[ClientLink]  # of those, and of the interfaces that ``auto-interfaces`` would add
+    links6: Sequence[ClientLink6] = ()  # of the same, and of ``ipv6-only-interfaces``
     servers: Servers = field(default_factory=dict)  # all that there are; empty if some are unknown
 
 
@@ -59,7 +61,11 @@ def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
             named = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
             served += [each for each in interfaces_with_ipv4(sorted(inside - named)) if any(each.mac)]
     detect = detect_network_defaults if settings.file else lambda interface: None
-    return Site(clients, [replace(client_link(each), surroundings=detect(each)) for each in served])
+    links = [replace(client_link(each), surroundings=detect(each)) for each in served]
+    with contextlib.suppress(OSError):
+        others = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
+        served += filter(None, map(get_interface, sorted(others - {each.name for each in served})))
+    return Site(clients, links, [ClientLink6(each.name, each.mac or bytes(6), 0, each.ipv6) for each in served])
 
 
 def trial_node(config: NodeConfig, site: Site) -> Node:
@@ -67,6 +73,8 @@ def trial_node(config: NodeConfig, site: Site) -> Node:
     node = Node(config, random.Random(0))
     for link in site.links:
         node.handle(ClientLinkUp(link), 0.0)
+    if site.links6 and config.policy.has_dhcp6:
+        node.handle(ClientLink6Up(site.links6[0], tuple(site.links6[1:])), 0.0)
     return node
 
 
@@ -91,13 +99,15 @@ def _replaced_options(config: NodeConfig) -> Iterator[Problem]:
 
 
 def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterator[Problem]:
-    if not site.links or not settings.file:  # with flags alone, clients get just the given options, as from ddhcpd
+    if not settings.file:  # with flags alone, clients get just the given options, as from ddhcpd
         return
-    reach = trial_node(config, site).subnets.reach
+    node = trial_node(config, site)
+    yield from map(Problem, prefix_pool_faults(node.config.policy))
+    reach = node.subnets.reach
     tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
-    addresses = {name: AddressSet([(x, x) for x in _ipv4_addresses(each)]) for name, each in site.servers.items()}
+    addresses = {name: AddressSet([(x, x) for x in _ip_addresses(each)]) for name, each in site.servers.items()}
     for subnet in reach.subnets():
-        if subnet.is_ipv6 or subnet.key is None:
+        if subnet.key is None or not (site.links6 if subnet.is_ipv6 else site.links):
             continue
         if subnet.is_served:
             yield from _about_options(subnet, reach.told(subnet), site.servers)
@@ -118,9 +128,10 @@ def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterato
 
 def _about_servers(settings: Settings, subnet: Entry, servers: Mapping[str, AddressSet]) -> Iterator[Problem]:
     """Report the servers that a subnet's clients cannot reach, neither on a link nor through a relay agent."""
-    if subnet.get(dhcp.SUBNET_RELAYS) or settings[dhcp.RELAYS] or subnet.has(dhcp.SUBNET_INTERFACE):
-        return
     network = ip_network(str(subnet.get(dhcp.SUBNET_NETWORK)))
+    has_relays = subnet.get(dhcp.SUBNET_RELAYS) or any(x.version == network.version for x in settings[dhcp.RELAYS])
+    if has_relays or subnet.has(dhcp.SUBNET_INTERFACE) or subnet.has(dhcp.SUBNET_INTERFACE_ID):
+        return
     outside = [name for name, each in servers.items() if not each.overlaps(int(network[0]), int(network[-1]))]
     if len(outside) == len(servers):
         yield Problem("no server has an address in this subnet; give them one, or set relays", subnet.place)
@@ -129,10 +140,10 @@ def _about_servers(settings: Settings, subnet: Entry, servers: Mapping[str, Addr
         yield Problem(reason, subnet.place)
 
 
-def _ipv4_addresses(texts: Iterable[str]) -> Iterator[int]:
+def _ip_addresses(texts: Iterable[str]) -> Iterator[int]:
     for text in texts:
         with contextlib.suppress(ValueError):
-            yield int(IPv4Address(text))
+            yield int(ip_address(text))
 
 
 # --- what a change makes worse ----------------------------------------------------------------------

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
 from ddhcp.core.policy import PrefixPool
-from ddhcp.daemon.api.dhcp6.prefix_pools import prefix_pool_problems
 from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
 
 OLD, NEW, LOCAL = "2001:db8:1::", "2001:db8:2:a01::", "fd00:1::"
@@ -20,7 +20,7 @@ def lan_with(servers, *pools):
 
 
 def problems(lan):
-    return str(list(prefix_pool_problems(lan.nodes[0].config.policy)))
+    return str(prefix_pool_faults(lan.nodes[0].config.policy))
 
 
 def test_a_delegation_lasts_as_long_as_the_providers_prefix():

@@ -15,6 +15,7 @@ from ..pool import Pool
 from ..state.component import Component
 from ..wiring import Components
 from .reach import ReachInspection
+from .room import RoomInspection
 from .slots import SlotInspection
 from .subnets6 import Subnet6Inspection
 
@@ -58,6 +59,7 @@ class SubnetInspection(Component):
         super().__init__(components)
         self._slots = slots
         self.reach = ReachInspection(components)
+        self.room = RoomInspection(components)
         self.ipv6 = Subnet6Inspection(components, self.reach)
         self._policies = components.policies
         self._usage = components.usage

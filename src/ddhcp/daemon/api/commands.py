@@ -158,9 +158,11 @@ class Api:
             "set-entry": lambda arguments: set_entry(self._config, arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
-            "peer-down": lambda arguments: declare_peer_down(node, self._feed(arguments), arguments, clock()),
+            "peer-down": lambda arguments: declare_peer_down(
+                node, self._feed(arguments), arguments, self.cluster.evidence, clock()
+            ),
             "retire": lambda arguments: retire_peer(
-                node, self._feed(arguments), arguments, self.cluster.evidence.absentees(), clock()
+                node, self._feed(arguments), arguments, self.cluster.evidence, clock()
             ),
             "end-wait": lambda arguments: end_waits(node, self._feed(arguments), clock()),
             "test-alert": lambda arguments: send_test_alert(self.alerts).map(dict),
@@ -264,10 +266,10 @@ class Api:
         is_peer_off = any(map(is_off, redundancy.peers))
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
-        found += self._config.problems() + subnet_problems(node, usage, now)
+        found += self._config.problems() + subnet_problems(node, now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self._redundancy.problems(self._config.manager.effective.settings, now)
-        found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
+        found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
             from .dhcp6.status import ignored_clients, ipv6_status

@@ -174,14 +174,14 @@ STATUS_FINDINGS: Final = (
     Finding(
         "pool-full",
         "No free address",
-        "A subnet or prefix pool is full.",
+        "A subnet or prefix pool is full, and no other on its link has room.",
         "Enlarge the range, or shorten the leases.",
         failing_if="all of one family are",
     ),
     Finding(
         "pool-nearly-full",
         "Few free addresses",
-        "A subnet or prefix pool is 90% full.",
+        "A subnet or prefix pool is 90% full. Those of one link count together.",
         "Enlarge the range, or shorten the leases.",
         follows=("pool-full",),
     ),

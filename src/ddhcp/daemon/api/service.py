@@ -8,6 +8,7 @@ from shlex import quote
 
 from ...console.durations import duration
 from ...core import Node, dotted
+from ...core.inspection.room import Room
 from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
@@ -15,7 +16,7 @@ from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, wait_s
 from .rows import mac_text
-from .subnets import Usage
+from .subnets import networks_of, room_of
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -42,14 +43,12 @@ _REFUSALS = {
 }
 
 
-def service_problems(
-    node: Node, usage: Usage, redundancy: RedundancyView, now: float, *, ipv6: bool = False
-) -> Iterator[Problem]:
+def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
     """Yield the problems of one family's clients that go unserved or share an address."""
     view = node.service.view(now, ipv6=ipv6)
     if (found := view.unanswered) is not None:
         what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
-        cause, is_failing = _silence(found, [each for each in usage if each.is_served and each.size], redundancy)
+        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy)
         yield finding(
             "clients-unanswered",
             f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -62,16 +61,16 @@ def service_problems(
         yield _contested(node, view.contested)
 
 
-def _silence(found: Unserved, usage: Usage, redundancy: RedundancyView) -> tuple[str, bool]:
+def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView) -> tuple[str, bool]:
     """Return why clients get no reply, with the cure, and whether the node is failing."""
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
-    elif full := [str(each.network) for each in usage if not each.free]:
+    elif full := networks_of(node, [each for each in rooms if not each.free]):
         cause = f"no address is free in {listed(full)}. Enlarge the range or shorten the leases"
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
-        cause = _unusable(sum(each.free for each in usage), redundancy)
+        cause = _unusable(sum(each.free for each in rooms), redundancy)
     return cause, is_failing
 
 

@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...core import Node
-from ...core.inspection.subnets import SubnetUsage
-from ...core.inspection.subnets6 import PoolUsage
+from ...core.inspection.room import Room
 from ...core.pool import dotted
 from ...primitives.identifiers import NodeIdentity
-from .health import MAX_NAMED, Problem, finding
+from .health import MAX_NAMED, Problem, counted, finding, listed
 from .rows import address_text
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
-
-Usage = Sequence[SubnetUsage | PoolUsage]
 
 _RELAY_ADVICE = {
     "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
@@ -49,31 +46,44 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
     ]
 
 
-def subnet_problems(node: Node, usage: list[SubnetUsage], now: float) -> list[Problem]:
+def subnet_problems(node: Node, now: float) -> list[Problem]:
     """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
-    return [*exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node, now)]
+    return [*exhaustion(node, now), *_unserved(node), *_relays(node, now), *_differences(node, now)]
 
 
-def exhaustion(usage: Usage, *, ipv6: bool = False) -> Iterator[Problem]:
-    """Report the subnets and prefix pools of one family that are full, or nearly so."""
+def room_of(node: Node, now: float, *, ipv6: bool) -> list[Room]:
+    """Return what is left for the new clients of each link and relay agent, in one family."""
+    return node.subnets.room.ipv6(now) if ipv6 else node.subnets.room.ipv4(now)
+
+
+def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
+    """Name the subnets and prefix pools of some links."""
+    return list(dict.fromkeys(node.subnets.room.name_of(scope) for room in rooms for scope in room.scopes))
+
+
+def exhaustion(node: Node, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
+    """Report the subnets and prefix pools of one family that are full, or nearly so. Those of a link count as one."""
     one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
-    served = [each for each in usage if each.is_served and each.size]
-    if full := [each for each in served if not each.free]:
+    rooms = room_of(node, now, ipv6=ipv6)
+    if full := [each for each in rooms if not each.free]:
         yield finding(
             "pool-full",
-            f"No {one} is free in {_listed(full)}, so new clients there get none. Enlarge the range or shorten the "
-            "leases.",
-            is_failing=len(full) == len(served),
-            subjects=(str(each.network) for each in full),
+            f"No {one} is free in {_listed(node, full)}, so new clients there get none. Enlarge the range or shorten "
+            "the leases.",
+            is_failing=len(full) == len(rooms),
+            subjects=networks_of(node, full),
         )
-    if short := [each for each in served if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        text = f"Few {several} are free in {_listed(short)}. Enlarge the range or shorten the leases."
-        yield finding("pool-nearly-full", text, subjects=(str(each.network) for each in short))
+    if short := [each for each in rooms if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
+        text = f"Few {several} are free in {_listed(node, short)}. Enlarge the range or shorten the leases."
+        yield finding("pool-nearly-full", text, subjects=networks_of(node, short))
 
 
-def _listed(usage: Usage) -> str:
-    named = ", ".join(f"{each.network} ({each.size - each.free} of {each.size} taken)" for each in usage[:MAX_NAMED])
-    return named if len(usage) <= MAX_NAMED else f"{named} and {len(usage) - MAX_NAMED} more subnets"
+def _listed(node: Node, rooms: Sequence[Room]) -> str:
+    named = "; ".join(
+        f"{listed(networks_of(node, [x]))} ({x.size - x.free} of {x.size} taken)" for x in rooms[:MAX_NAMED]
+    )
+    more = sum(len(each.scopes) for each in rooms[MAX_NAMED:])
+    return f"{named} and {counted(more, 'more subnet')}" if more else named
 
 
 def _unserved(node: Node) -> Iterator[Problem]:

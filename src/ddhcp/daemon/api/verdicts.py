@@ -13,6 +13,7 @@ from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
+from ..cluster.evidence import Evidence
 from ..cluster.reports import Absentee
 from .arguments import Arguments, RequestError
 from .health import MAX_NAMED
@@ -27,10 +28,10 @@ Absentees = Mapping[NodeIdentity, Absentee]
 
 
 def declare_peer_down(
-    node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float
+    node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.PeerDown:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _silent_peer(node, arguments, {}, now)
+    peer = _silent(_find_peer(node, arguments, evidence, {}, now))
     feed(DeclarePeerDown(peer.address))
     view = node.inspect.redundancy(now)
     return {
@@ -46,10 +47,10 @@ def declare_peer_down(
 
 
 def retire_peer(
-    node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, absentees: Absentees, now: float
+    node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.NamedNode:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
-    peer = _silent_peer(node, arguments, absentees, now)
+    peer = _silent(_find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
     return {"name": peer.name or None, "address": address_text(peer.address)}
 
@@ -61,8 +62,7 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> repli
     return {"ended_s": math.ceil(left_s)}
 
 
-def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: float) -> ReplicaPeerView:
-    peer = _find_peer(node, arguments["node"].strip(), absentees, now)
+def _silent(peer: ReplicaPeerView) -> ReplicaPeerView:
     if peer.state == "up":
         heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
         why = "has not been reached yet;" if peer.phase == UNCONFIRMED else heard
@@ -75,8 +75,11 @@ def _silent_peer(node: Node, arguments: Arguments, absentees: Absentees, now: fl
     return peer
 
 
-def _find_peer(node: Node, wanted: str, absentees: Absentees, now: float) -> ReplicaPeerView:
-    """Look a peer up by name, node id, or its address on the server link or a client link."""
+def _find_peer(
+    node: Node, arguments: Arguments, evidence: Evidence, absentees: Absentees, now: float
+) -> ReplicaPeerView:
+    """Look a peer up by name, node id, or any address that it has reported or used."""
+    wanted = arguments["node"].strip()
     if not wanted:
         raise RequestError('"server" must be the name or address of another server')
     try:
@@ -100,6 +103,9 @@ def _find_peer(node: Node, wanted: str, absentees: Absentees, now: float) -> Rep
         for peer in peers
         if peer.address in aliased or key in (peer.name.lower(), address_text(peer.address), address_text(peer.locator))
     ]
+    # Last, because servers may have further addresses in common, such as a container bridge's.
+    reporting = {identity for identity, each in evidence.latest.items() if key in each.report.identifiers}
+    found = found or [peer for peer in peers if peer.address in reporting and key not in evidence.addresses()]
     if not found:
         raise RequestError(f"{wanted!r} is none of the other servers: {labels(peers) or 'none is known'}", "not-found")
     if len(found) > 1:

@@ -78,6 +78,11 @@ def _group_of(slots: SlotPlan, subnet: int) -> int:
     return _LOCAL if is_unique_local(slots.subnets[subnet].network.first) else GLOBAL
 
 
+def group_of_pool(slots: SlotPlan, pool: int) -> int:
+    """Return the group of a pool of addresses or prefixes."""
+    return _group_of(slots, slots.pools[pool].subnet) if slots.pools[pool].length == BITS else c.OPT_IA_PD
+
+
 class Policies6(Component):
     """Matches DHCPv6 clients to reservations and classes. ``version`` changes whenever the results may."""
 
@@ -147,9 +152,9 @@ class Policies6(Component):
             client.terms[subnet] = self.terms(link, slots.subnets[subnet], classes, host)
             client.pools.setdefault(_group_of(slots, subnet), [])
             for pool in slots.pools_of[subnet]:
-                only, is_address = self._classes.of(slots.pools[pool].only), slots.pools[pool].length == BITS
+                only = self._classes.of(slots.pools[pool].only)
                 if slots.dynamic[pool] and (not only or only & memberships):
-                    client.pools[_group_of(slots, subnet) if is_address else c.OPT_IA_PD].append(pool)
+                    client.pools[group_of_pool(slots, pool)].append(pool)
         for each in reversed(hosts):
             client.reserved.update(_reserved_slots(each, subnets, slots))
         for subnet in sorted(subnets, key=lambda each: is_unique_local(self._policy.subnets6[each].network.first)):

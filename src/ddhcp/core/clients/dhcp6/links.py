@@ -16,6 +16,7 @@ from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slots import tag_of
 from ...policy import Policy
 from ...state.component import Component, State
+from .client_policy import group_of_pool
 
 _STAND_IN_BITS: Final = 16
 _HOST_MASK: Final = 0xFFFF
@@ -96,6 +97,24 @@ class Links6(Component):
             if is_listed or subnet.network in self._relayed:
                 subnets.add(number)
         return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
+
+    def alternatives(self) -> list[list[ScopeNumber]]:
+        """Return, for each link and each group of its pools, the scopes of which an IA gets one lease."""
+        slots, first = self.slots, self._leases.plan.ipv4_scopes
+        if slots is None:
+            return []
+        links = [set(each) for each in self._on_links.values()]
+        links += [set(each) for each in self._by_interface_id.values()]
+        for relay in [prefix for prefixes in self._by_relay.values() for prefix in prefixes]:
+            containing = slots.subnet_at(relay)
+            links.append(self._behind(relay) | (set() if containing is None else {containing}))
+        linked = {number for link in links for number in link}
+        links += [{number} for number in range(len(slots.subnets)) if number not in linked]
+        found: dict[tuple[int, int], list[ScopeNumber]] = {}
+        for at, link in enumerate(links):
+            for scope in self._scopes(slots, link):
+                found.setdefault((at, group_of_pool(slots, scope - first)), []).append(scope)
+        return list(found.values())
 
     def note_relayed(self, subnet: int) -> bool:
         """Count a subnet as served, because a relay has sent its clients here. Returns whether that is new."""

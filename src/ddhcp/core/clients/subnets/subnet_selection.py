@@ -146,6 +146,11 @@ class SubnetSelector(Component):
         """Return the subnets in which this node can have clients now."""
         return frozenset([*self._local, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
 
+    def shared_links(self) -> list[tuple[ScopeNumber, ...]]:
+        """Return the subnets of each client link, and those behind each listed relay agent."""
+        relays = [Address(prefix) for prefixes in self._by_relay.values() for prefix in prefixes]
+        return [*self.on_links.values(), *map(self._behind, relays)]
+
     def scopes_near(self, link: str, giaddr: Address) -> list[ScopeNumber]:
         """Return the scopes of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())

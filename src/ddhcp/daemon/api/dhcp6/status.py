@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from ....core import Node
+from ....core.inspection.prefix_pools import prefix_pool_faults
 from ....core.ipv6.prefix import BITS
 from ....core.views import RedundancyView, SlotTotals
 from ...logs.recent import RecentEvents
 from ..health import MAX_NAMED, Problem, finding, listed
 from ..service import service_problems
 from ..subnets import exhaustion
-from .prefix_pools import prefix_pool_problems
 from .subnets import usage_fields
 
 if TYPE_CHECKING:
@@ -43,9 +43,9 @@ def ipv6_status(
         "routes": routes,
     }
     return status, [
-        *exhaustion(usage, ipv6=True),
-        *service_problems(node, usage, redundancy, now, ipv6=True),
-        *prefix_pool_problems(node.config.policy),
+        *exhaustion(node, now, ipv6=True),
+        *service_problems(node, redundancy, now, ipv6=True),
+        *(finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED]),
     ]
 
 

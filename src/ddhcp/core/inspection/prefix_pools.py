@@ -1,21 +1,18 @@
-"""The health problem of a prefix pool that does not fit the prefixes which its subnet follows."""
+"""Find the prefix pools that do not fit the prefixes which their subnet follows."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
 
-from ....core.ipv6.prefix import BITS, Prefix, is_unique_local
-from ....core.policy import Policy, PrefixPool, Subnet6
-from ..health import MAX_NAMED, Problem, finding
+from ..ipv6.prefix import BITS, Prefix, is_unique_local
+from ..policy import Policy, PrefixPool, Subnet6
 
 SITE_LENGTH = 48  # a smaller pool is taken for a part of the site's prefix; another may be routed on its own
 
 
-def prefix_pool_problems(policy: Policy) -> Iterator[Problem]:
-    """Report written-out pools whose prefix is gone, and relative ones that delegate nothing."""
-    texts = (text for follower in policy.followed6 if follower.prefix_pools for text in _faults(follower, policy))
-    return (finding("prefix-pool-lost", text) for text in islice(texts, MAX_NAMED))
+def prefix_pool_faults(policy: Policy) -> list[str]:
+    """Describe written-out pools whose prefix is gone, and relative ones that delegate nothing."""
+    return [text for follower in policy.followed6 if follower.prefix_pools for text in _faults(follower, policy)]
 
 
 def _faults(follower: Subnet6, policy: Policy) -> Iterator[str]:
