@@ -199,10 +199,13 @@ def test_a_database_found_damaged_at_the_start_is_set_aside(disk: Path, tmp_path
         with daemon(disk, "-L", "-s", "40"):
             wait_until(lambda: is_up(disk / "ctl"), PATIENCE_S, "the daemon")
             assert "store-corrupt" in (disk / "log").read_text()
-            status = [Path(sys.executable).with_name("ddhcpctl"), "-C", disk / "ctl", "status", "--json"]
-            assert b'"store-replaced"' in subprocess.run(status, capture_output=True, check=False).stdout
+            ctl = [Path(sys.executable).with_name("ddhcpctl"), "-C", disk / "ctl"]
+            status = subprocess.run([*ctl, "status", "--json"], capture_output=True, check=False).stdout
+            assert b'"store-replaced"' in status
+            assert b'"forgotten"' in status, "the damaged store may have named a partner"
             (aside,) = disk.glob("leases.sqlite.corrupt-*")
             assert aside.read_bytes() == damaged, "preserved unchanged"
+            subprocess.run([*ctl, "end-wait"], check=True)
             served_before = load.answered_at
             load.run(boot_time() + PATIENCE_S, until_answered=True)
             assert load.answered_at > served_before, "clients are served from a fresh database"

@@ -133,7 +133,8 @@ def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
     settings = QUICK + f'swarm = {{ key-file = "{key}", peers = ["10.0.0.1", "10.0.0.2"] }}'
     with closing(DdhcpPair(make_mesh(2), tmp_path, settings)) as pair:
         pair.start(0)
-        (problem,) = wait_until(lambda: pair.status(0).get("problems"), PATIENCE_S, "a warning")
+        wait, problem = wait_until(lambda: pair.status(0).get("problems"), PATIENCE_S, "the warnings")
+        assert wait["name"] == "unconfirmed", "the store is empty, and the named peer may have leases"
         assert problem["name"] == "peers-unanswered"
         assert "10.0.0.2" in problem["text"]
         assert "10.0.0.1" not in problem["text"]
