@@ -19,11 +19,13 @@ def addresses_between(first: int, last: int) -> Sequence[Address]:
 def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:
     """Sort (first, last) address spans and join those that overlap or touch."""
     merged: list[Span] = []
+    end = 0
     for first, last in sorted(spans):
-        if merged and first <= merged[-1][1] + 1:
-            merged[-1] = (merged[-1][0], max(merged[-1][1], last))
-        else:
+        if not merged or first > end + 1:
             merged.append((first, last))
+            end = last
+        elif last > end:
+            merged[-1], end = (merged[-1][0], last), last
     return tuple(merged)
 
 
@@ -52,6 +54,8 @@ class AddressSet:
 
     def gaps(self, first: int, last: int) -> list[Span]:
         """Return the parts of the address range ``first`` to ``last`` that are not in the set."""
+        if not self.overlaps(first, last):
+            return [(first, last)] if first <= last else []
         found: list[Span] = []
         for low, high in self.within(first, last):
             if first < low:

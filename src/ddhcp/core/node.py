@@ -142,6 +142,13 @@ class Node:
             self._finish_stop(now)
         return self._context.take_effects()
 
+    def prepare(self, config: NodeConfig) -> None:
+        """Do in advance the slowest part of a ``Reconfigure``, which has the same effects either way.
+
+        Another thread may call this while the node handles events.
+        """
+        self._components.served_links.prepare(config)
+
     def check_invariants(self) -> None:
         """Raise ``InvariantError`` if the tables contradict each other. Takes time for each stored address."""
         check_invariants(self._components, self._handled_at)

@@ -256,6 +256,8 @@ class Policy:
 
     def changed_reservations(self, before: Policy) -> set[Address]:
         """Return the IPv4 addresses and slots that only one of the two policies reserves."""
+        if self is before:
+            return set()
         old = set() if before.slots is None else set(before.slots.reserved)
         new = set() if self.slots is None else set(self.slots.reserved)
         return self.hosts.changed_addresses(before.hosts) | (old ^ new)

@@ -64,12 +64,12 @@ class Subnets:
     usage: tuple[tuple[Address, int], ...] = ()
 
 
-def pack_subnet(entry: SubnetEntry) -> bytes:
-    """Encode one entry of a subnet list."""
+def pack_subnet(entry: SubnetEntry, mask: int = -1) -> bytes:
+    """Encode one entry of a subnet list. ``mask``: the bits of its bounds that count."""
     flags = _IS_SERVED * entry.is_served | _IS_PREFIX * entry.is_prefix | _IS_CONFIGURED * entry.is_configured
     return _ENTRY.pack(
-        entry.prefix, entry.prefix_len, flags, entry.first, entry.last, entry.size, entry.ranges, entry.reservations,
-        entry.lease_time_s,
+        entry.prefix, entry.prefix_len, flags, entry.first & mask, entry.last & mask, entry.size, entry.ranges,
+        entry.reservations, entry.lease_time_s,
     )  # fmt: skip
 
 

@@ -5,14 +5,32 @@ from __future__ import annotations
 from typing import Final
 
 from ...primitives.identifiers import Address
+from ..config import NodeConfig
 from ..events import HoldAddress
 from ..ownership.ownership import Ownership
 from ..policy import Network
+from ..pool import Pool
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 
 MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the configuration
+
+
+class _Prepared:
+    """An address plan with all that it was built from. ``pool``: the node's so far, which never shrinks."""
+
+    def __init__(self, pool: Pool, config: NodeConfig, networks: tuple[Network, ...]) -> None:
+        self._pool = pool
+        self._config = config
+        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
+        configured = [*config.pool.spans, *config.policy.spans(config.pool.spans), *config.policy.slot_spans()]
+        prefix = Network(config.pool.prefix, config.pool.prefix_len)
+        self.plan = AddressPlan(pool.including([*configured, *own]), config.policy, networks, prefix)
+
+    def is_for(self, pool: Pool, config: NodeConfig, networks: tuple[Network, ...]) -> bool:
+        is_same_config = config.policy is self._config.policy and config.pool == self._config.pool
+        return is_same_config and pool is self._pool and networks == self.plan.networks
 
 
 class AddressSpace(Component):
@@ -23,16 +41,21 @@ class AddressSpace(Component):
         self._ownership = ownership
         self.held: dict[Address, None] = {}
         self._withheld: set[Address] = set()
+        self._prepared: _Prepared | None = None
+
+    def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> None:
+        """Build the plan that :meth:`replan` is likely to need next. Safe in a thread."""
+        self._prepared = _Prepared(self._context.pool, config, networks)
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
-        context, config = self._context, self._context.config
-        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
-        configured = [*config.pool.spans, *config.policy.spans(config.pool.spans), *config.policy.slot_spans()]
-        context.pool = context.pool.including([*configured, *own])
+        context = self._context
+        prepared, self._prepared = self._prepared, None
+        if prepared is None or not prepared.is_for(context.pool, context.config, networks):
+            prepared = _Prepared(context.pool, context.config, networks)
+        context.pool = prepared.plan.pool
         self._ownership.follow_pool()
-        prefix = Network(config.pool.prefix, config.pool.prefix_len)
-        return self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix))
+        return self._leases.replan(prepared.plan)
 
     def exclude(self, address: Address) -> None:
         """Exclude the address of a server or router from allocation."""

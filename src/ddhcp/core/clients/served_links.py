@@ -78,6 +78,11 @@ class ServedLinks(Component):
             self._policies.node_options[code] = b""
         self._policies.refresh()
 
+    def prepare(self, config: NodeConfig) -> None:
+        """Build the address plan of a coming configuration. Safe in a thread."""
+        if config.policy != self._context.config.policy:
+            self._address_space.prepare(config, self._networks_under(config))
+
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
         """Apply a changed configuration to the address plan and the client policies."""
         if config.options != before.options:
@@ -124,7 +129,9 @@ class ServedLinks(Component):
             self._policies.replan()
 
     def _networks(self) -> tuple[Network, ...]:
-        config = self._context.config
+        return self._networks_under(self._context.config)
+
+    def _networks_under(self, config: NodeConfig) -> tuple[Network, ...]:
         return networks_of(list(self._policies.links.values()), config.pool, config.policy, self._leases.plan.networks)
 
     def _replan(self, networks: tuple[Network, ...]) -> None:

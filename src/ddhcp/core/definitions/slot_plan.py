@@ -100,6 +100,9 @@ class SlotPlan:
         self.collisions: list[tuple[Run, Run]] = []
         self._place(self._dynamic_runs(classes, hosts))
         self._place(self._reserved_runs(hosts))
+        self.reserved_by_subnet: dict[int, list[Address]] = {}
+        for slot in self.reserved:
+            self.reserved_by_subnet.setdefault(self.pools[self.pool_at(slot)].subnet, []).append(slot)
         dynamic: list[list[Span]] = [[] for _ in self.pools]
         for run in self._runs:
             if run.is_dynamic:

@@ -119,7 +119,7 @@ class ReachInspection(Component):
         if slots is None or dhcp6 is None:
             return []
         served, found = dhcp6.links.served(), []
-        reserved = {slots.pools[slots.pool_at(slot)].subnet: slot for slot in slots.reserved}
+        reserved = {number: each[-1] for number, each in slots.reserved_by_subnet.items()}
         for number, subnet in enumerate(slots.subnets):
             scopes = [ScopeNumber(plan.ipv4_scopes + pool) for pool in slots.pools_of[number]]
             firsts = [Address(span[0]) for scope in scopes for span in plan.dynamic_spans(scope)]

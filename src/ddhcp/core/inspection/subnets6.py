@@ -82,7 +82,7 @@ class Subnet6Inspection(Component):
         slots, everyone = plan.slots, context.config.policy.everyone
         if slots is None or dhcp6 is None:
             return []
-        reserved = Counter([slots.pools[slots.pool_at(slot)].subnet for slot in slots.reserved])
+        reserved = Counter({number: len(each) for number, each in slots.reserved_by_subnet.items()})
         found = []
         for number, usage in enumerate(self.usage(now)):
             subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator
-from dataclasses import replace
 from itertools import chain, islice
 from typing import Final
 
@@ -13,6 +12,7 @@ from ...primitives.identifiers import LOW_HALF, Address
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
 from ..address_set import AddressSet, Span, merge_spans
 from ..config import NEVER
+from ..ipv6.prefix import Prefix
 from ..ipv6.slots import tag_of
 from ..policy import Network, Policy, finder
 from ..pool import FIRST_SLOT, dotted
@@ -30,8 +30,9 @@ class SubnetList:
     def __init__(self, entries: list[SubnetEntry], block_size: int) -> None:
         self.entries = entries
         self.ipv6 = {entry.prefix: entry for entry in entries if entry.prefix >= FIRST_SLOT and entry.is_configured}
-        self.names: dict[int, str] = {}
-        self.digest = blake2b(b"".join(map(_pack, entries)), digest_size=PLAN_SIZE).digest()
+        self.names: dict[int, Prefix] = {}
+        packed = [pack_subnet(entry, LOW_HALF) for entry in entries]  # as version 0.4 verifies the digest
+        self.digest = blake2b(b"".join(packed), digest_size=PLAN_SIZE).digest()
         # Unlike the digest, this stays the same when links come and go.
         self.settings = zlib.crc32(
             repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
@@ -42,13 +43,6 @@ class SubnetList:
             [span for entry, span in spans if not (entry.is_served or entry.is_prefix or entry.prefix >= FIRST_SLOT)]
         )
         self.served = AddressSet([gap for x, (first, last) in spans if x.is_served for gap in idle.gaps(first, last)])
-
-
-def _pack(entry: SubnetEntry) -> bytes:
-    """Encode an entry for the digest. Version 0.4 verifies that from the low halves of the slots."""
-    if entry.first > LOW_HALF:
-        entry = replace(entry, first=entry.first & LOW_HALF, last=entry.last & LOW_HALF)
-    return pack_subnet(entry)
 
 
 def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
@@ -71,11 +65,14 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
     beside: list[SubnetEntry] = []
     for first, last, at in plan.network_spans():
         entries[at].reservations ^= policy.hosts.local.checksum(first, last)
-        for low, high in AddressSet([plan.network_of(at).span]).gaps(first, last):
+        span = plan.network_of(at).span
+        if span[0] <= first and last <= span[1]:
+            continue
+        for low, high in AddressSet([span]).gaps(first, last):
             beside += [SubnetEntry(address, 32, at in served) for address in policy.hosts.addresses_in(low, high)]
     ordered = sorted([*entries.values(), *beside], key=lambda entry: (entry.prefix, entry.prefix_len))
     found = SubnetList([*ordered, *_ipv6_entries(plan, served, lease_time_s)], plan.pool.block_size)
-    found.names = {tag_of(subnet.network): str(subnet.network) for subnet in policy.subnets6}
+    found.names = {tag_of(subnet.network): subnet.network for subnet in policy.subnets6}
     return found
 
 
@@ -96,9 +93,11 @@ def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) 
         if not host.is_shared:  # a prefix outside the pools counts for the first subnet
             entry = entries[max(0, slots.pools[slots.pool_at(slot)].subnet)]
             entry.reservations ^= zlib.crc32(host.fingerprint(), slot & LOW_HALF)
-    for is_served in (True, False):
-        runs = [run for run in slots.runs if (plan.ipv4_scopes + run.pool in served) == is_served]
-        spans = merge_spans([(run.first & ~mask, run.last | mask) for run in runs])
+    blocks: dict[bool, list[Span]] = {True: [], False: []}
+    for first, last, scope in plan.slot_spans():
+        blocks[scope in served].append((first & ~mask, last | mask))
+    for is_served, unmerged in blocks.items():
+        spans = merge_spans(unmerged)
         entries += [SubnetEntry(Address(x & LOW_HALF), 32, is_served, first=x, last=last) for x, last in spans]
     return entries
 

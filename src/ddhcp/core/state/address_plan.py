@@ -67,6 +67,7 @@ class AddressPlan:
         self.ipv4_scopes = len(self.scopes)
         segments = self._make_segments()
         self._dynamic_spans = self._make_dynamic_spans(segments)
+        self._ipv4_segments = segments
         self._segments = [*segments, *self._add_ipv6_scopes()]  # first address, last address, scope
         self.scope_count = len(self.scopes)
         self.scope_numbers = [ScopeNumber(number) for number in range(self.scope_count)]
@@ -164,11 +165,15 @@ class AddressPlan:
 
     def subnet_scopes(self) -> list[ScopeNumber]:
         """Return the scopes of all IPv4 subnets, including scope 0 (the rest of the pool) unless it is empty."""
-        return sorted({self.scopes[scope].network for _, _, scope in self._segments if scope < self.ipv4_scopes})
+        return sorted({self.scopes[scope].network for _, _, scope in self._ipv4_segments})
 
     def network_spans(self) -> list[tuple[int, int, ScopeNumber]]:
         """Return the first and last address of each part of an IPv4 subnet, with the subnet's scope."""
-        return [(first, last, self.scopes[at].network) for first, last, at in self._segments if at < self.ipv4_scopes]
+        return [(first, last, self.scopes[at].network) for first, last, at in self._ipv4_segments]
+
+    def slot_spans(self) -> list[tuple[int, int, ScopeNumber]]:
+        """Return the first and last slot of each part of an IPv6 pool, with the pool's scope."""
+        return self._segments[len(self._ipv4_segments) :]
 
     def longest_lease_s(self, scope: ScopeNumber, default_s: int) -> int:
         """Return the longest lease that a client can get in a scope's subnet, given the default lease time."""

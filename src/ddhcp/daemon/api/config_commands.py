@@ -105,13 +105,12 @@ class ConfigCommands:
 
         def report(edit: Edit) -> Deferred[Answer]:
             losses = self._count_clients(edit) if counts_clients or dry_run else None
-            answer = both(confirm(edit), self._review(edit, objections, dry_run=dry_run)).map(lambda x: x[0] | x[1])
+            confirmed = self.manager.runtime.background(partial(_describe, edit)).chain(lambda x: confirm(edit, *x))
+            answer = both(confirmed, self._review(edit, objections, dry_run=dry_run)).map(lambda x: x[0] | x[1])
             return answer if losses is None else both(losses, answer).map(lambda x: x[1] | x[0].as_json())
 
-        def confirm(edit: Edit) -> Deferred[Answer]:
-            changed = change_log.difference_of(edit.before, edit.changes)
-            difference = _difference(changed)
-            if warning := self._warning(changed):
+        def confirm(edit: Edit, changed: Difference, difference: Answer, adds_ranges: bool) -> Deferred[Answer]:
+            if warning := self._warning(changed, adds_ranges):
                 difference["warning"] = warning
             if dry_run:
                 return settled(difference | {"version": edit.before.version})
@@ -142,10 +141,10 @@ class ConfigCommands:
         found[node_name(node, node.inspect.address)] = self._evidence.addresses()
         return found if len(found) == len(peers) + 1 else {}
 
-    def _warning(self, changed: Difference) -> str | None:
+    def _warning(self, changed: Difference, adds_ranges: bool) -> str | None:
         """Say what the absence of a partner means for a change, if anything."""
         inspect, now = self._node.inspect, self._clock()
-        if _adds_ranges(changed) and (warning := new_ranges_warning(inspect.redundancy(now))):
+        if adds_ranges and (warning := new_ranges_warning(inspect.redundancy(now))):
             return warning
         if all(peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner):
             return None
@@ -261,7 +260,8 @@ class ConfigCommands:
             found = overrides_of(self.manager.effective.settings, edits.set_values(values))
             return answer | {"overrides": [each._asdict() for each in islice(found, MAX_LISTED)]}
 
-        return self.change(lambda shared: edits.set_values(values), arguments, counts_clients=True).map(with_overrides)
+        changed = self.change(lambda shared: edits.set_values(values), arguments, counts_clients=True)
+        return changed.chain(lambda answer: self.manager.runtime.background(partial(with_overrides, answer)))
 
     def log(self, arguments: Arguments) -> Deferred[Answer]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
@@ -480,6 +480,12 @@ def _as_request_error(error: Exception) -> Exception:
     if isinstance(error, RequestError) or not isinstance(error, ValueError):
         return error
     return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
+
+
+def _describe(edit: Edit) -> tuple[Difference, Answer, bool]:
+    """Return what an edit has changed, the reply's fields about that, and whether it adds ranges. Runs in a thread."""
+    changed = change_log.difference_of(edit.before, edit.changes)
+    return changed, _difference(changed), _adds_ranges(changed)
 
 
 def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:

@@ -7,6 +7,7 @@ import ctypes
 import gc
 import os
 import sys
+import threading
 from pathlib import Path
 
 from ...system import libc
@@ -38,6 +39,7 @@ class Garbage:
     def __init__(self) -> None:
         self._least_bytes: int | None = None  # since the last collection
         self._objects = 0  # after it
+        self._lock = threading.Lock()  # or threads that start together would each collect
 
     def watch(self) -> None:
         """Measure growth from the present size."""
@@ -45,6 +47,13 @@ class Garbage:
 
     def reclaim(self) -> None:
         """Collect if the process has grown much. Call from any thread, before work that may take much memory."""
+        if self._lock.acquire(blocking=False):
+            try:
+                self._collect_if_grown()
+            finally:
+                self._lock.release()
+
+    def _collect_if_grown(self) -> None:
         if self._least_bytes is None:
             return
         resident = _resident_bytes()

@@ -96,19 +96,20 @@ def join_text(values: Values) -> Values:
     return others | {key: json.dumps(whole[key]) for key in sorted(whole)}
 
 
-def _join(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) -> dict[str, Any]:
-    def joined(four: Any, six: Any) -> object:
-        if not (isinstance(four, dict) and isinstance(six, dict)):
-            return concatenate(four, six)
-        # Both parts name the host if an older node has reserved an IPv4 address for one that had IPv6 alone.
-        both = {name: joined(four[name], six[name]) for name in (four.keys() & six.keys()) - _NAMES}
-        return four | {name: each for name, each in six.items() if name not in four} | both
+def _joined(four: Any, six: Any, concatenate: Callable[[Any, Any], object]) -> object:
+    if not (isinstance(four, dict) and isinstance(six, dict)):
+        return concatenate(four, six)
+    # Both parts name the host if an older node has reserved an IPv4 address for one that had IPv6 alone.
+    both = {name: _joined(four[name], six[name], concatenate) for name in (four.keys() & six.keys()) - _NAMES}
+    return four | {name: each for name, each in six.items() if name not in four} | both
 
+
+def _join(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) -> dict[str, Any]:
     found = dict(values)
     for key in [key for key in values if key.startswith(IPV6)]:
         six, subject = found.pop(key), key.removeprefix(IPV6)
         if subject in values:
-            found[subject] = joined(values[subject], six)
+            found[subject] = _joined(values[subject], six, concatenate)
         elif subject in _LISTS or (subject.startswith(_RESERVATION) and not _IDENTIFIERS.isdisjoint(six)):
             found[subject] = six
     return found

@@ -262,7 +262,14 @@ class ConfigManager:
 
     def _run_next(self) -> None:
         work, current = self._queue[0][0], self.effective
-        self.runtime.background(lambda: work(current)).then(self._finish)
+
+        def work_and_prepare() -> _Outcome:
+            outcome = work(current)
+            if outcome.effective is not None:
+                self.runtime.node.prepare(outcome.effective.config)
+            return outcome
+
+        self.runtime.background(work_and_prepare).then(self._finish)
 
     def _finish(self, outcome: _Outcome | Exception) -> None:
         answer: Edit | Exception = RuntimeError("internal error; see the daemon's log")
