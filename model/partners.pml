@@ -13,7 +13,8 @@
 #define RESERVES 0 /* the operator's edit: 1 reserves the address, 0 raises the lease time */
 #endif
 #ifndef FAULT
-#define FAULT 0 /* in place of an edit: 1 frames to server 0 are lost for a time, 2 a stopped server loses its disk */
+#define FAULT 0 /* in place of an edit: 1 frames to server 0 are lost for a time, 2 a stopped server loses its disk,
+                 * 3 those frames are lost for good, and server 1 may outlive server 0 */
 #endif
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
@@ -30,10 +31,11 @@
 #define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
 #define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
 #define RESERVED_NEEDS_PARTNER 13 /* any server binds a reserved address, once its partner knows that or has stopped */
-#define UNHEARD_YIELDS 14       /* a server grants nothing while a partner that does not hear it has declared it down */
+#define UNHEARD_YIELDS 14       /* a server prolongs nothing while a partner that does not hear it has declared it down */
 #define UNHEARD_HAS_NO_PRIVACY 15 /* such a partner may believe any client */
 #define BEACON_ENDS_HANDOVER 16 /* a disk is lost without harm only if its server was not heard since its handover */
 #define FORGETFUL_YIELDS 17     /* a server that has lost its disk allocates nothing while it sees its partner serve */
+#define UNHEARD_REMEMBERS 18    /* an unheard server that was replaced waits a lease time after its partner's silence */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -68,6 +70,7 @@ typedef Server {
     bit partner_stopped;
     bit partner_down;
     bit missed_partner; /* its stopped partner has run while this server was off, or has been heard */
+    byte missed_in; /* ticks until the leases are over that a partner has granted without hearing this server */
     byte takeover_in; /* ticks until a partner that is down can have no unknown lease */
     byte ending_in; /* ticks until its renewals are over */
 }
@@ -83,6 +86,8 @@ bit is_one_way; /* but none to server 0 */
  * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts.
  * The last excuse: a free address that a stopped server has kept is leased under a reservation which it has missed. */
 byte holder, holder_remaining;
+bit was_told, has_survived; /* server 1 has heard all that server 0 did alone; it has then run while server 0 was off */
+bit is_revived; /* a start has prolonged server 1's lease, which only a probe can then show to be stale */
 bit granter, was_wrong[2], is_overdue[2], changed_sides, ran_unheard[2], is_excused;
 
 byte k, top;
@@ -101,6 +106,8 @@ byte k, top;
 #define serves (own.runs && NEEDS(UNHEARD_YIELDS, !(hears && is_one_way && other.partner_down)))
 #define rank(n) (server[n].partner_down -> 2 + server[n].has_bound : server[n].partner_stopped)
 #define is_outranked(n) (rank(1 - n) > rank(n) || rank(1 - n) == rank(n) && (rank(n) == 3 || rank(n) == 2 && n == 0))
+#define is_survivor(n) (n == 1 && was_told && !is_revived && server[1].runs && !server[0].runs)
+#define allocates (serves && !is_demoted && !own.missed_in)
 #define is_demoted (RULE(BEACON_DEMOTES) && hears && is_outranked(i))
 #define is_unlimited (own.partner_stopped || own.partner_down && NEEDS(FULL_AFTER_LEAD, !own.takeover_in))
 #define is_own_grant (holder == own.client && granter == i)
@@ -111,8 +118,16 @@ byte k, top;
     || own.partner_stopped && !RULE(OLD_LEASES_WAIT))
 
 inline exchange_beacons() {
+    if
+    :: FAULT == 3 && can_hear(1) && is_one_way && rank(0) >= 2 ->
+        was_told = 1;
+        server[1].missed_in = (RULE(UNHEARD_REMEMBERS) -> known_lease_time : 0)
+    :: else -> was_told = was_told && !server[0].runs
+    fi;
+    has_survived = has_survived || is_survivor(1);
+    was_wrong[0] = was_wrong[0] || has_survived && server[0].runs;
     for (k : 0 .. 1) {
-        was_wrong[k] = was_wrong[k] || server[k].partner_down && server[1 - k].runs &&
+        was_wrong[k] = was_wrong[k] || server[k].partner_down && server[1 - k].runs && !is_survivor(1 - k) &&
             (!can_hear(1 - k) || is_one_way && server[1 - k].partner_down);
         server[k].missed_partner = server[k].missed_partner ||
             FAULT == 2 && server[k].partner_stopped && server[1 - k].runs && (!server[k].runs || is_linked);
@@ -178,24 +193,25 @@ inline synchronise() {
         server[k].is_unconfirmed = 0; server[k].has_handed_over = 0;
         server[k].partner_stopped = 0; server[k].partner_down = 0;
         server[k].takeover_in = 0; server[k].ending_in = 0;
-        server[k].missed_partner = 0; ran_unheard[k] = 0;
+        server[k].missed_partner = 0; server[k].missed_in = 0; ran_unheard[k] = 0;
         was_wrong[k] = 0; is_overdue[k] = 0
     }
-    changed_sides = 0
+    changed_sides = 0; was_told = 0; has_survived = 0; is_revived = 0
 }
 
 proctype steps(bit i) {
 end:
     do
-    :: STEP serves && !own.client && own.allocator == i && !is_demoted && !own.is_reserved ->
+    :: STEP allocates && !own.client && own.allocator == i && !own.is_reserved ->
         set_record(1); grant() END
-    :: STEP serves && !own.client && own.allocator == i && !is_demoted ->
+    :: STEP allocates && !own.client && own.allocator == i ->
         set_record(2); grant() END
     :: STEP own.runs && !own.client && own.is_reserved && own.allocator != i &&
             NEEDS(RESERVED_NEEDS_PARTNER, is_reservation_known || own.partner_stopped) ->
         is_excused = own.partner_stopped && !is_reservation_known;
         if :: !is_excused -> set_record(2); grant() :: else fi END
-    :: STEP serves && own.client && !(own.is_reserved && own.client == 1) && (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
+    :: STEP serves && own.client && !(own.is_reserved && own.client == 1) && (own.remaining || !own.missed_in) &&
+            (!is_demoted || is_own_grant || !RULE(DEMOTED_RENEWS_OWN)) ->
         grant() END
     :: STEP own.runs && !own.client && own.allocator != i && !own.is_reserved && holder && believes ->
         printf("%d believes a rebinding client\n", i);
@@ -251,6 +267,7 @@ end:
         own.is_private = own.is_private && !RULE(START_ENDS_PRIVACY);
         own.is_late = 0;
         own.has_bound = 1;
+        is_revived = is_revived || FAULT == 3 && i == 1 && own.client;
         own.remaining = (own.client -> own.lease_time : 0); /* the worst that renewal slack or a clock that is behind can do */
         first_beacons() END
     od
@@ -269,11 +286,11 @@ end:
         printf("both synchronise, and end a binding that is over\n");
         synchronise();
         if :: !server[0].remaining -> server[0].client = 0; server[1].client = 0 :: else fi END
-    :: STEP true ->
+    :: STEP FAULT != 3 ->
         printf("the client link fails or returns\n");
         is_linked = !is_linked;
         first_beacons() END
-    :: STEP FAULT == 1 ->
+    :: STEP (FAULT == 1 || FAULT == 3 && !is_one_way && !is_revived && both_run && !rank(0) && !rank(1)) ->
         printf("the loss of frames to server 0 begins or ends\n");
         is_one_way = !is_one_way;
         if :: !is_one_way -> first_beacons() :: else fi END
@@ -282,6 +299,7 @@ end:
         for (k : 0 .. 1) {
             server[k].remaining = less(server[k].remaining);
             server[k].takeover_in = less(server[k].takeover_in);
+            server[k].missed_in = less(server[k].missed_in);
             server[k].ending_in = less(server[k].ending_in);
             server[k].is_unconfirmed = server[k].is_unconfirmed || !server[k].runs /* off for a lead time */
         }

@@ -11,7 +11,13 @@ pytestmark = pytest.mark.slow
 
 _DEFINITIONS = (MODEL / "partners.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
 RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
-FAULTS = {"UNHEARD_YIELDS": 1, "UNHEARD_HAS_NO_PRIVACY": 1, "BEACON_ENDS_HANDOVER": 2, "FORGETFUL_YIELDS": 2}
+FAULTS = {
+    "UNHEARD_YIELDS": 1,
+    "UNHEARD_REMEMBERS": 3,
+    "UNHEARD_HAS_NO_PRIVACY": 1,
+    "BEACON_ENDS_HANDOVER": 2,
+    "FORGETFUL_YIELDS": 2,
+}
 
 
 @pytest.mark.parametrize("reserves", [0, 1], ids=["lease time", "reservation"])
@@ -21,7 +27,7 @@ def test_partners_keep_their_promise_about_duplicates(timer: int, reserves: int)
     assert result.returncode == 0, result.stdout + result.stderr
 
 
-@pytest.mark.parametrize("fault", [1, 2], ids=["one-way loss", "lost disk"])
+@pytest.mark.parametrize("fault", [1, 2, 3], ids=["one-way loss", "lost disk", "survivor of one-way loss"])
 def test_partners_keep_their_promise_after_a_further_fault(fault: int) -> None:
     result = check(f"partners FAULT={fault}", "-O1")
     assert result.returncode == 0, result.stdout + result.stderr
