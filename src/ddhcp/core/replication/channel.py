@@ -9,9 +9,11 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
+from ..state.blocks import TRANSIT_S
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
 FIRST_SEQUENCE: Final = 1  # in the first message of a node with an empty store
+PROGRESS_STEP_S: Final = 1.0  # between two records of how far a peer's stream has got
 ROUND_TRIP_STEP_S: Final = 0.5
 
 
@@ -60,6 +62,7 @@ class Channel:
         self.seen = 0
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
         self.acknowledged_at = -math.inf
+        self._bases: deque[tuple[float, int]] = deque()  # by when the peer's stream had got how far
         self._early: dict[int, list[BlockSection]] = {}
 
     def update(self, index: BlockIndex) -> Update:
@@ -91,6 +94,17 @@ class Channel:
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
         self._early.clear()
+        self._bases.clear()
+
+    def has_gone_back(self, message: Sync, now: float) -> bool:
+        """Note a segment. Returns whether it lags further than a delay explains, as after the revert of a VM."""
+        bases, base = self._bases, message.base + message.is_stopping  # a process that stops never resumes
+        while len(bases) > 1 and bases[1][0] < now - TRANSIT_S:
+            bases.popleft()
+        if not bases or base > bases[-1][1]:
+            seen_by = bases.pop()[0] if bases and now < bases[-1][0] else now + PROGRESS_STEP_S
+            bases.append((seen_by, base))
+        return base < bases[0][1] and bases[0][0] < now - TRANSIT_S
 
     def is_store_new(self, sequence: int) -> bool:
         """Return whether the first commit sequence of a peer's process shows that its store was replaced."""

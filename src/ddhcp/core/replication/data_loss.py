@@ -99,7 +99,8 @@ class DataLoss(Component):
             return
         self._detected_at = now
         lead_s = min(self._context.config.lead_time_s, self._context.longest_term_s)
-        self._context.absence.forgotten_leases_until = self._context.started_at + with_margin_s(lead_s)
+        absence = self._context.absence
+        absence.forgotten_leases_until = max(self._context.started_at, absence.clock_resumed_at) + with_margin_s(lead_s)
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
             self._replica_sets.join(replicas, SELF, now)

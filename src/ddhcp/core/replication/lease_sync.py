@@ -192,12 +192,16 @@ class Channels(Component):
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
             return False
         channel.restart(incarnation, now, has_handed_over=self._partners.is_stopped(channel.peer))
+        self._resend(channel, now)
+        return True
+
+    def _resend(self, channel: Channel, now: float) -> None:
+        """Compare all blocks with a peer that does not remember the stream."""
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
         channel.sent_at = -math.inf
         self._context.internal_events.append(PeerChanged(channel.peer))
-        return True
 
     def _set_unreachable(self, channel: Channel, now: float) -> None:
         self._requeue(channel, now)
@@ -229,6 +233,11 @@ class Channels(Component):
         if not self._is_current(channel, message.incarnation, now):
             self._context.count("swarm.drop.stale")
             return []
+        if channel.has_gone_back(message, now):
+            channel.restart(message.incarnation, now, has_handed_over=False)
+            self._resend(channel, now)
+        elif channel.received and message.base > channel.received + WINDOW:  # the peer has noticed that itself
+            self._context.internal_events.append(PeerChanged(peer))
         self._schedule(channel, now)
         if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(peer):
             self._readmit(channel)
