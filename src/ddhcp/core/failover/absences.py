@@ -24,6 +24,7 @@ from .supervisor import Supervisor
 
 MIN_NOTE_INTERVAL_S: Final = 5.0
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
+INTRODUCTION_S: Final = 3.0  # from a peer's first message until it is known as a partner, and has told its claims
 
 
 class Absences(Component):
@@ -43,6 +44,7 @@ class Absences(Component):
         self._data_loss = data_loss
         self._supervisor = supervisor
         self._noted_at = self._empty_until = -math.inf
+        self._introduced_at = self._review_at = math.inf
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process, and the end of a wait. Called before every event."""
@@ -121,8 +123,13 @@ class Absences(Component):
         partners = self._live_partners()
         for peer in partners:
             self._channels.greet(peer, now)
-        is_in_mesh = bool(self._peers) and not self._peers.partners and not self._ownership.is_learning
-        if is_in_mesh or any(self._channels.has_compared(peer, self._context.started_at) for peer in partners):
+        if self._peers and self._introduced_at == math.inf:
+            self._introduced_at = self._review_at = now + INTRODUCTION_S
+        is_introduced = now >= self._introduced_at
+        is_in_mesh = is_introduced and not self._peers.partners and not self._ownership.is_learning
+        has_partner = any(self._channels.has_compared(peer, self._context.started_at) for peer in partners)
+        # Blocks that this node has claimed without its partner are compared only once the rival claims are known.
+        if is_in_mesh or (has_partner and (is_introduced or not self._table.ours)):
             self.overrule(now)
 
     def overrule(self, now: float) -> None:
@@ -194,7 +201,7 @@ class Absences(Component):
         # Two stale nodes must not vouch for each other while the one that carried on is still off.
         is_vouched = any(not peer.is_unconfirmed for peer in compared)
         are_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
-        if standing.state is WAITING and (is_vouched or are_known):
+        if standing.state is WAITING and (is_vouched or are_known) and not standing.has_forgotten(now):
             standing.serve_alone(now)
         if standing.state is WAITING:
             return
@@ -228,7 +235,7 @@ class Absences(Component):
 
     def deadline(self) -> float:
         """Return when to store again that this node runs, or to end a wait."""
-        return min(self._note_at(), self._standing.ends_at)
+        return min(min(self._note_at(), self._review_at), self._standing.ends_at)
 
     def _note_at(self) -> float:
         context = self._context
@@ -238,6 +245,9 @@ class Absences(Component):
         return max(self._noted_at + max(MIN_NOTE_INTERVAL_S, context.config.lead_time_s / 2), context.started_at)
 
     def run(self, now: float) -> None:
-        """Store that this node runs, if that is due."""
+        """Store that this node runs, and review its standing, if either is due."""
+        if now >= self._review_at:
+            self._review_at = math.inf
+            self.review(now)
         if now >= self._note_at():
             self.note_alive(now)

@@ -86,7 +86,8 @@ class RedundancyInspection(Component):
 
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
         context, phase = self._context, self._phase(peer, now)
-        state = "unreachable" if peer.is_unreachable or peer.has_failed else "up"
+        is_hearsay = peer.heard_at == peer.awaited_until == -math.inf and not peer.partner_address
+        state = "unreachable" if peer.is_unreachable or peer.has_failed or is_hearsay else "up"
         if peer.is_down and phase != INTERRUPTED.name:
             state = "down"
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))

@@ -198,10 +198,12 @@ class LoadBalancer(Component):
             misses = self._relay_paths[giaddr, peer.address] = _Misses()
         return misses
 
+    def may_have_unknown_partner(self, now: float) -> bool:
+        """Return whether every new client is left to a partner first, because this node has forgotten its partners."""
+        return self._standing.has_forgotten(now)
+
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether no running partner that serves the subnet of ``address`` outranks this node for a client."""
-        if self._standing.has_forgotten(now):
-            return False
         return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
 
     def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:

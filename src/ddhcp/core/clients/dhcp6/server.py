@@ -249,6 +249,8 @@ class Server6(Component):
 
     def _on_binding(self, transaction: Transaction, now: float) -> None:
         request, plan = transaction.request, self._leases.plan
+        if request.kind == c.SOLICIT and self._load_balancer.may_have_unknown_partner(now):
+            transaction.is_preferred = False
         if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
