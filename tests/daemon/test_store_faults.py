@@ -17,8 +17,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ddhcp.console.errors import StartError
-from ddhcp.core.effects import ForgetBlock, ForgetLease, SaveBlock, SaveLease, StoreEffect, key_of
-from ddhcp.core.records import StoredBlock, StoredLease
+from ddhcp.core.effects import ForgetBlock, ForgetLease, SaveBlock, SaveLease, SaveNode, StoreEffect, key_of
+from ddhcp.core.records import StoredBlock, StoredLease, StoredNode
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
 
@@ -416,6 +416,24 @@ def test_commits_fail_while_the_database_is_locked(path: Path, monkeypatch: pyte
     store.commit([SaveLease(lease(2))])
     store.close()
     assert list(load_store(path)[1]) == [2]
+
+
+@pytest.mark.parametrize("has_partner", [False, True])
+@pytest.mark.parametrize("loss", ["deleted", "truncated", "log overwritten", None])
+def test_a_partner_knows_that_its_store_was_emptied(path: Path, loss: str | None, has_partner: bool) -> None:
+    store = SqliteStore(path)
+    store.commit([SaveNode(StoredNode(bytes(15) + b"\1", bytes(8), 1, has_partner)), SaveLease(lease(1))])
+    before_checkpoint = path.read_bytes()
+    store.close()
+    if loss == "deleted":
+        path.unlink()
+    elif loss is not None:
+        path.write_bytes(b"" if loss == "truncated" else before_checkpoint)
+        Path(f"{path}-wal").write_bytes(b"\xa5" * 8192)
+    store = SqliteStore(path)
+    start = store.load().start_event()
+    store.close()
+    assert (len(start.leases), start.is_damaged) == ((0, has_partner) if loss else (1, False))
 
 
 def test_a_deleted_file_is_recreated_and_reported(path: Path) -> None:

@@ -43,6 +43,7 @@ class StoredPeer:
     ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
     ``protected_until``: until then it may have leases although it is down. ``retired_at``: when it was retired.
     ``served_until``: when it can last have granted a lease that is unknown here; None if that is unknown.
+    ``takeover_rank``: how far it has served alone while it did not hear this node; 0 after a synchronisation.
     """
 
     address: NodeIdentity
@@ -59,6 +60,7 @@ class StoredPeer:
     protected_until: float | None = None
     retired_at: float | None = None
     served_until: float | None = None
+    takeover_rank: int = 0
 
 
 @dataclass(slots=True, frozen=True)

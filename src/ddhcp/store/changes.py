@@ -172,6 +172,11 @@ class Changes:
         """Whether the batch only saves leases, and few enough for one SQL statement."""
         return not self._others and not self._history and 0 < len(self._leases) <= ROWS_PER_STATEMENT
 
+    @property
+    def names_partner(self) -> bool:
+        """Whether the batch records that the node has had a failover partner."""
+        return any(isinstance(effect, SaveNode) and effect.node.has_partner for effect in self._others.values())
+
     def saved_leases(self) -> list[StoredLease]:
         """Return the leases to insert into the lease store."""
         return list(self._leases.values())
@@ -199,7 +204,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
             db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down, peer.locator,
             peer.capabilities, peer.silent_s, peer.sequence, peer.has_resigned,
             shifted(peer.protected_until, to_wall), shifted(peer.retired_at, to_wall),
-            shifted(peer.served_until, to_wall),
+            shifted(peer.served_until, to_wall), peer.takeover_rank,
         )  # fmt: skip
     elif isinstance(effect, SaveHost):
         host = effect.host

@@ -42,7 +42,7 @@ where first_address between 0 and {MAX_SLOT}
 """
 _VALID_PEERS = """
 select address, node_id, known_until, name, partner_address, is_down, locator, capabilities, silent_s, sequence,
-    has_resigned, protected_until, retired_at, served_until
+    has_resigned, protected_until, retired_at, served_until, takeover_rank
 from peer
 where typeof(address) = 'blob' and length(address) = 16
     and typeof(node_id) = 'blob' and length(node_id) = 8
@@ -55,6 +55,7 @@ where typeof(address) = 'blob' and length(address) = 16
     and (protected_until is null or typeof(protected_until) = 'real' and abs(protected_until) < 1e11)
     and (retired_at is null or typeof(retired_at) = 'real' and abs(retired_at) < 1e11)
     and (served_until is null or typeof(served_until) = 'real' and abs(served_until) < 1e11)
+    and typeof(takeover_rank) = 'integer'
 """
 _VALID_HOSTS = """
 select mac, address, name, version, author, is_removed from host
@@ -93,7 +94,7 @@ class StoreContents:
     """The leases, address blocks and peers that were read from the lease database at startup.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
-    ``has_history``: the lease history is not empty. ``was_deleted``: only the shared configuration was left.
+    ``has_history``: the lease history is not empty. ``was_deleted``: only the files beside the store were left.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)
@@ -168,11 +169,11 @@ def shifted(at: float | None, offset: float) -> float | None:
 
 def _read_peer(row: tuple[Any, ...], to_boot: float) -> StoredPeer:
     address, node_id, until, name, partner_address, is_down, locator, capabilities, silent_s, sequence = row[:10]
-    has_resigned, protected_until, retired_at, served_until = row[10:]
+    has_resigned, protected_until, retired_at, served_until, takeover_rank = row[10:]
     return StoredPeer(
         address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down), locator,
         capabilities, silent_s, sequence, bool(has_resigned), shifted(protected_until, to_boot),
-        shifted(retired_at, to_boot), shifted(served_until, to_boot),
+        shifted(retired_at, to_boot), shifted(served_until, to_boot), takeover_rank,
     )  # fmt: skip
 
 

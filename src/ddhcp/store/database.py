@@ -98,6 +98,11 @@ def config_path(store: Path) -> Path:
     return store.with_name(f"{store.name}.config")
 
 
+def _mark_path(store: Path) -> Path:
+    """Return the empty file which shows that a store has had a partner, even if the store's contents are lost."""
+    return store.with_name(f"{store.name}.partner")
+
+
 class _CorruptError(Exception):
     """The file is not a valid database."""
 
@@ -119,7 +124,8 @@ class SqliteStore:
             was_deleted = not (path.exists() and path.stat().st_size) and config_path(path).exists()
             try:
                 self._open(pool)
-                self._contents.was_deleted = was_deleted
+                is_emptied = self._contents.node is None and _mark_path(path).exists()
+                self._contents.was_deleted = was_deleted or is_emptied
             except _CorruptError as error:
                 if not is_known:
                     raise StartError(
@@ -142,7 +148,7 @@ class SqliteStore:
         self._db: sqlite3.Connection | None = None
         self._is_recreated = False  # reported with the next successful commit
         self._inode: int | None = None
-        self._is_preallocated = False
+        self._is_preallocated = self._is_marked = False
         self._contents = StoreContents()
         # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
         self._wall_minus_boot, self._is_clock_saved = wall_minus_boot, is_clock_saved
@@ -272,7 +278,7 @@ class SqliteStore:
             raise
         self._db, self._inode, self._is_preallocated = db, _inode(self.path), False
         if is_new:
-            self._is_clock_saved = False
+            self._is_clock_saved = self._is_marked = False
         return is_new
 
     def _preallocate_log(self) -> None:
@@ -395,6 +401,10 @@ class SqliteStore:
         self._adjust_for_clock_step(db)
         changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
         db.execute("commit")
+        if not self._is_marked and changes.names_partner:
+            with contextlib.suppress(OSError):  # the commit has succeeded, and a later one tries again
+                _mark_path(self.path).touch(_FILE_MODE)
+                self._is_marked = True
 
 
 @contextlib.contextmanager

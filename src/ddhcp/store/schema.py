@@ -94,6 +94,7 @@ MIGRATIONS = (
     alter table lease add column stamp integer not null default -1;
     alter table lease add column peer_stamps blob not null default x'';
     alter table peer add column served_until real;
+    alter table peer add column takeover_rank integer not null default 0;
     alter table node add column forgotten_until real;
     """,
 )

@@ -29,7 +29,9 @@ IS_RETIRED: Final = 2
 _COMMAND_AT: Final = 14
 _INNER_AT: Final = c.HEADER_SIZE + IDENTITY_SIZE
 _ENTRY_FIELD: Final = 33
+_BEACON_FIELD: Final = 34
 _ENTRY: Final = struct.Struct("!16s16sBI")
+_BEACON: Final = struct.Struct("!16sBB")
 _MUST_YIELD: Final = 1
 CLONE_CHECK_FIXED: Final = struct.Struct("!16s8s8sQ16s")
 
@@ -63,10 +65,23 @@ class RosterEntry:
 
 
 @dataclass(frozen=True, slots=True)
+class RosterBeacon:
+    """The rank and flags that the sender's beacons have for the partner ``node``."""
+
+    node: NodeIdentity
+    rank: int
+    flags: int
+
+
+@dataclass(frozen=True, slots=True)
 class Roster:
-    """ROSTER: introduces routed peers, and passes on which nodes the operator has declared down or retired."""
+    """ROSTER: introduces routed peers, and passes on which nodes the operator has declared down or retired.
+
+    ``beacons``: copies of the beacons to silent partners, whose client link may be cut.
+    """
 
     entries: tuple[RosterEntry, ...]
+    beacons: tuple[RosterBeacon, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,12 +104,16 @@ class CloneCheck:
 def write_roster(message: Roster) -> Encoded:
     """Encode the parts of a ROSTER."""
     fields = [(_ENTRY_FIELD, _ENTRY.pack(x.node, x.locator, x.verdict, x.age_s)) for x in message.entries]
+    fields += [(_BEACON_FIELD, _BEACON.pack(x.node, x.rank, x.flags)) for x in message.beacons]
     return c.ROSTER, 0, b"", fields
 
 
 def read_roster(flags: int, fixed: tuple[()], fields: Fields) -> Roster:
     """Build a ROSTER from its parts."""
-    return Roster(tuple(RosterEntry(*_ENTRY.unpack_from(value)) for value in all_fields(fields, _ENTRY_FIELD)))
+    return Roster(
+        tuple(RosterEntry(*_ENTRY.unpack_from(value)) for value in all_fields(fields, _ENTRY_FIELD)),
+        tuple(RosterBeacon(*_BEACON.unpack_from(value)) for value in all_fields(fields, _BEACON_FIELD)),
+    )
 
 
 def write_clone_check(m: CloneCheck) -> Encoded:

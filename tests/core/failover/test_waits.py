@@ -104,6 +104,29 @@ def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_h
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - len(clients)
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("end", ["time", "repair"])
+def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_partner(restarts, end):
+    lan = FaultyLan(peer_down_after_s=300)
+    lan.deafen(1)
+    lan.run_for(1000)
+    clients = lan.arrive(RANGE_SIZE - 10)
+    lan.run_for(10)
+    lan.kill(1)
+    if restarts:
+        lan.start(0)
+    lan.run_for(130)
+    assert lan.arrive(5) == []
+    assert 0.9 * LEASE_S < lan.waits(0)["taken-over"] < 1.1 * LEASE_S
+    assert 0 not in lan.renew(clients[:20]), "the partner's clients keep their addresses"
+    if end == "repair":
+        lan.deaf, lan.cut = (), lambda sender, receiver: False
+        lan.start(1)
+    lan.run_for(20 if end == "repair" else 1.1 * LEASE_S)
+    assert "taken-over" not in lan.waits(0)
+    assert len(lan.arrive(5, at=0)) == 5
+
+
 def test_a_partner_that_hears_no_client_either_does_not_silence_the_server_that_does():
     lan = FaultyLan(peer_down_after_s=1200)
     clients = lan.arrive(10, at=0)

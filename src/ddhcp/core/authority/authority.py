@@ -61,7 +61,7 @@ class Authority(Component):
             return states.SETTLING
         # Rules 9 and 13. The partner ends leases without this node, which would renew them and cannot tell it so.
         context, standing = self._context, self._standing.state
-        if standing is DEMOTED and (context.is_muted or self._is_served_by_deaf_partner(index, now)):
+        if standing is DEMOTED and (context.is_muted or self._can_clients_turn_to_partner(index, now)):
             return states.LEFT_TO_PARTNER
 
         # A member of version 0.4 takes the block for another pool's, and would lease its addresses again.
@@ -88,20 +88,30 @@ class Authority(Component):
         if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
         # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
-        if self._waits.is_recovering(replicas, SELF, now):
+        # Rule 13. A partner that does not hear this node takes over, leases this node's free addresses, and dies.
+        if self._waits.is_recovering(replicas, SELF, now) or self._waits.has_missed_leases(index, now):
             return states.RECOVERING
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
         return states.HELD if is_held else states.NORMAL
 
-    def _is_served_by_deaf_partner(self, index: BlockIndex, now: float) -> bool:
-        first = self._context.pool.first_address(index)
-        serving = [peer for peer in self._peers.partners.values() if peer.served is None or peer.serves(first)]
-        return any(self._partners.is_deaf_and_alone(peer, now) for peer in serving)
+    def _serving_in_place(self, address: Address, now: float) -> list[Peer]:
+        serving = [peer for peer in self._peers.partners.values() if peer.served is None or peer.serves(address)]
+        return [peer for peer in serving if self._partners.serves_in_place(peer, now)]
 
-    @property
-    def is_in_doubt(self) -> bool:
-        """Whether a partner may have leases in blocks that look unowned."""
-        return self._standing.is_in_doubt
+    def _can_clients_turn_to_partner(self, index: BlockIndex, now: float) -> bool:
+        serving = self._serving_in_place(self._context.pool.first_address(index), now)
+        return any(self._partners.is_on_client_link(peer, now) for peer in serving)
+
+    def is_taken_over(self, address: Address, now: float) -> bool:
+        """Return whether a partner ends the lease of an address alone, and would not learn of a renewal (rule 13)."""
+        is_possible = self._standing.state is DEMOTED and self._leases.plan.is_dynamic(address)
+        return is_possible and bool(self._serving_in_place(address, now))
+
+    def is_in_doubt(self, address: Address, now: float) -> bool:
+        """Return whether a partner may have ended the binding of an address, or leased it although it looks unowned."""
+        if self._standing.state.is_confirmed:
+            return False
+        return self._standing.is_in_doubt or self._waits.has_missed_leases(self._context.pool.index_of(address), now)
 
     def is_held(self, index: BlockIndex) -> bool:
         """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
@@ -124,7 +134,7 @@ class Authority(Component):
         if state is states.UNCONFIRMED:
             return self._standing.ends_at
         if state is states.RECOVERING:
-            return self._waits.for_recovery(replicas, SELF).ends_at
+            return self._waits.for_recovery(replicas, SELF).or_longer(self._waits.for_missed_leases(index)).ends_at
         if state is states.HELD and replicas.unknown_leases_until is not None:
             return replicas.unknown_leases_until
         if state.is_allocating and block is not None and block.state is BlockState.CLAIMED:
@@ -228,7 +238,7 @@ class Authority(Component):
         replicas = self._replica_sets.at(lease.address)
         if has_run_out and replicas.syncing_since is not None:
             return True
-        return self._standing.is_in_doubt and not self.is_reserved_everywhere(lease.address, replicas)
+        return self.is_in_doubt(lease.address, now) and not self.is_reserved_everywhere(lease.address, replicas)
 
     def _may_bind(self, address: Address, state: AuthorityState) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""

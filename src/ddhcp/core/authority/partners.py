@@ -197,24 +197,33 @@ class Partners(Component):
 
         If both have bound addresses without the other, neither knows a free one, and both yield.
         """
-        if not peer.beacon_rank:
-            return False
-        if peer.beacon_at == -math.inf:  # the rank is from a verdict
-            return self.is_heard(peer, now)
-        if not peer.has_beacon(self._context.config.heartbeat_s, now):
-            return False
-        if self.is_deaf_and_alone(peer, now):
+        if self.serves_in_place(peer, now):
             return True
+        if not peer.beacon_rank or not peer.has_beacon(self._context.config.heartbeat_s, now):
+            return False
         own = self.rank(peer)
         if own != peer.beacon_rank:
             return own < peer.beacon_rank
         return own == WITH_NEW_LEASES or self._context.address < peer.address
 
-    def is_deaf_and_alone(self, peer: Peer, now: float) -> bool:
-        """Return whether a partner has declared this node down and does not hear it, so that it cannot yield."""
-        heartbeat_s = self._context.config.heartbeat_s
-        is_deaf = peer.has_beacon(heartbeat_s, now) and peer.beacon_at >= peer.deaf_since + heartbeat_s / 2
-        return is_deaf and (peer.beacon_rank or TOGETHER) >= AFTER_DECLARATION
+    def serves_in_place(self, peer: Peer, now: float) -> bool:
+        """Return whether a running partner has declared this node down and does not hear it, so it cannot yield."""
+        if peer.takeover_rank == AFTER_RETIREMENT:  # it sends no more beacons, but still announces its claims
+            silent_s = now - self._last_sign_at(peer)
+            return peer.is_unreachable and not peer.is_down and silent_s < self._context.claim_lifetime_s
+        return now < peer.takeover_told_at + MISSED_BEACONS * self._context.config.heartbeat_s
+
+    def is_on_client_link(self, peer: Peer, now: float) -> bool:
+        """Return whether no beacon of an unreachable partner is overdue, so that clients can turn to that partner."""
+        return now < peer.beacon_at + self._context.config.heartbeat_s + LATE_S
+
+    def served_in_place_until(self, peer: Peer) -> float:
+        """Return when a partner can last have leased this node's addresses unheard; minus infinity if it has not."""
+        return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else -math.inf
+
+    def _last_sign_at(self, peer: Peer) -> float:
+        """Return when a partner can last have run without this node's noticing its silence."""
+        return max(peer.last_sign_at, min(self._context.started_at, peer.silent_since))
 
     def has_told_rank(self, peer: Peer, now: float) -> bool:
         """Return whether a partner's beacons show what it has done in this node's absence."""
@@ -249,15 +258,16 @@ class Partners(Component):
         """Forget a peer's beacons, because the server link works in both directions."""
         peer.beacon_at, peer.beacon_rank = -math.inf, None
         peer.deaf_since = peer.idle_since = math.inf
+        peer.takeover_told_at = -math.inf
 
     def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
         peer.protected_until, peer.served_until, peer.is_unconfirmed = -math.inf, math.inf, is_unconfirmed
+        self._set_takeover_rank(peer, TOGETHER)
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
         """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
-        peer.idle_since = min(peer.idle_since, now) if flags & HEARS_NO_CLIENT else math.inf
-        if peer.idle_since < self._context.absence.broadcast_heard_at:
+        if not self._note_clients(peer, rank or TOGETHER, flags, now):
             return False
         if not peer.has_beacon(self._context.config.heartbeat_s, now):
             peer.beacons_since, peer.deaf_since = now, math.inf
@@ -265,13 +275,41 @@ class Partners(Component):
             peer.beacons_since = now
         peer.beacon_at, peer.beacon_rank = now, rank
         peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
+        if now >= peer.deaf_since + self._context.config.heartbeat_s / 2:  # it has missed the answer to its last beacon
+            self._note_takeover(peer, rank or TOGETHER, flags, now)
+        elif not flags & HEARS_NO_PARTNER:
+            peer.takeover_told_at = -math.inf
         self._protect(peer, now)
         return True
 
-    def on_verdict(self, peer: Peer) -> None:
-        """Record that a partner which sends no beacons, and does not hear this node, has declared this node down."""
-        if peer.partner_address and peer.is_unreachable and peer.beacon_rank is None:
-            peer.beacon_rank = AFTER_DECLARATION
+    def on_beacon_copy(self, peer: Peer, rank: int, flags: int, now: float) -> None:
+        """Handle a beacon on the server link, which works in one direction only if the partner is unreachable."""
+        if peer.partner_address and peer.is_unreachable and self._note_clients(peer, rank, flags, now):
+            self._note_takeover(peer, rank, flags, now)
+
+    def on_retired_by(self, peer: Peer, now: float) -> None:
+        """Handle the news that this node was retired, which is the last that an unreachable partner tells it."""
+        self.on_beacon_copy(peer, AFTER_RETIREMENT, HEARS_NO_CLIENT if peer.idle_since < math.inf else 0, now)
+
+    def _note_clients(self, peer: Peer, rank: int, flags: int, now: float) -> bool:
+        """Record whether a partner has had clients. Returns False if it has missed their broadcasts."""
+        peer.idle_since = min(peer.idle_since, now) if flags & HEARS_NO_CLIENT else math.inf
+        if flags & HEARS_NO_CLIENT and rank == peer.takeover_rank == AFTER_DECLARATION:  # it has leased nothing
+            self._set_takeover_rank(peer, TOGETHER)
+        return peer.idle_since >= self._context.absence.broadcast_heard_at
+
+    def _note_takeover(self, peer: Peer, rank: int, flags: int, now: float) -> None:
+        if not AFTER_DECLARATION <= rank <= AFTER_RETIREMENT:
+            return
+        if not self.serves_in_place(peer, now):
+            self._context.internal_events.append(PeerChanged(peer))
+        peer.takeover_told_at = now
+        if rank == AFTER_RETIREMENT or not flags & HEARS_NO_CLIENT:
+            self._set_takeover_rank(peer, max(peer.takeover_rank, rank))
+
+    def _set_takeover_rank(self, peer: Peer, rank: int) -> None:
+        if peer.takeover_rank != rank:
+            peer.takeover_rank = rank
             self._context.internal_events.append(PeerChanged(peer))
 
     def _protect(self, peer: Peer, now: float) -> None:
@@ -296,6 +334,7 @@ class Partners(Component):
         if peer.partner_address:
             peer.served_until = now
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
+            off_since = max(off_since, self.served_in_place_until(peer))
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
         peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
@@ -307,8 +346,9 @@ class Partners(Component):
             peer.known_terms = terms
 
     def end_waits(self, now: float) -> None:
-        """Stop allowing for unknown leases of the peers that are down."""
+        """Stop allowing for unknown leases of the peers that are down or have taken over."""
         for peer in self._peers:
+            self._set_takeover_rank(peer, TOGETHER)
             if peer.is_down and max(peer.gone_at, peer.protected_until) > now:
                 peer.gone_at, peer.protected_until = min(peer.gone_at, now), -math.inf
                 self._context.internal_events.append(PeerChanged(peer))
@@ -317,6 +357,6 @@ class Partners(Component):
         """Load a peer's state from the store. Version 0.4 stored a stopped partner as down."""
         peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
         peer.served_until = math.inf if row.served_until is None else row.served_until
-        peer.has_handed_over = row.has_resigned
+        peer.has_handed_over, peer.takeover_rank = row.has_resigned, row.takeover_rank
         if row.is_down and not row.has_resigned:
             peer.gone_at = row.known_until

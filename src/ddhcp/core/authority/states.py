@@ -55,8 +55,9 @@ SYNCING: Final = AuthorityState(
     "a comparison with the members",
 )  # fmt: skip
 RECOVERING: Final = AuthorityState(
-    RENEWING_ONLY, "recovering", "this node has lost its disk, and with it leases that no replica had stored",
-    "the lead time",
+    RENEWING_ONLY, "recovering",
+    "this node has lost leases with its disk, or has missed those of a partner that has taken over",
+    "the wait `lost-store` or `taken-over`",
 )  # fmt: skip
 HELD: Final = AuthorityState(
     RENEWING_ONLY, "held", "a node that was no replica may have leased addresses here, or the block was adopted",

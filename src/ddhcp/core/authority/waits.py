@@ -20,6 +20,7 @@ from .partners import Partners
 from .standing import ALONE, WAITING, Standing
 
 SYNCHRONISES_WITHIN_S: Final = 15.0  # after an absence; by then a member has answered, or is unreachable
+ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
 
 # The addresses that a wait withholds.
 ALL_FREE: Final = "free"
@@ -81,6 +82,13 @@ NO_FULL_COPY: Final = Reason(
     "a lease time",
     "this server lists every device that has a lease",
 )
+TAKEN_OVER: Final = Reason(
+    "taken-over",
+    OWN_FREE,
+    "a partner that did not hear this server has taken over, and may have leased them",
+    "a lease time after the last sign of that partner",
+    "that partner is off, and this server lists every device that has a lease",
+)
 RENEWALS: Final = Reason(
     "renewals",
     ENDED,
@@ -90,7 +98,17 @@ RENEWALS: Final = Reason(
 )
 REASONS: Final = {
     each.name: each
-    for each in [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, TWO_LOSSES, LOST_STORE, NO_FULL_COPY, RENEWALS]
+    for each in [
+        PARTNER_BOOT,
+        FORGOTTEN,
+        UNREPLICATED,
+        SERVED_ALONE,
+        TWO_LOSSES,
+        LOST_STORE,
+        NO_FULL_COPY,
+        TAKEN_OVER,
+        RENEWALS,
+    ]
 }
 
 
@@ -137,12 +155,14 @@ class Waits(Component):
         """Return the wait for a block that a peer may have claimed unheard; endless unless that peer is down."""
         if not peer.is_down:
             return Wait(UNREPLICATED, math.inf)
-        ends_at = min(peer.gone_at, peer.served_until + self._times.unknown_lease_s(index))
+        ends_at = min(peer.gone_at, self._full_leases_end_at(peer, index))
         if peer.protected_until >= peer.gone_at:
             return Wait(SERVED_ALONE, ends_at)
-        return Wait(
-            TWO_LOSSES if ends_at > peer.served_until + self._times.lead_s(index) + 1 else UNREPLICATED, ends_at
-        )
+        is_short = ends_at <= peer.served_until + self._times.lead_s(index) + ROUNDING_S
+        return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
+
+    def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
+        return peer.served_until + self._times.unknown_lease_s(index)
 
     def for_confirmation(self, index: BlockIndex) -> Wait:
         """Return the wait until no partner can have leases in a block that this node missed in its absence."""
@@ -165,8 +185,7 @@ class Waits(Component):
         ends_at = -math.inf
         for peer in self._peers.partners.values():
             if not replicas.has_live(peer.address):
-                in_block = peer.served_until + self._times.unknown_lease_s(replicas.index)
-                ends_at = max(ends_at, min(peer.protected_until, in_block))
+                ends_at = max(ends_at, min(peer.protected_until, self._full_leases_end_at(peer, replicas.index)))
         return Wait(SERVED_ALONE, ends_at)
 
     # --- the free addresses of a member that has lost records ---------------------------------------
@@ -187,6 +206,15 @@ class Waits(Component):
     def for_full_copy(self, replicas: ReplicaSet) -> Wait:
         """Return the wait until even a full-length lease from a lost member has ended."""
         return Wait(NO_FULL_COPY, replicas.lost_at + self._times.unknown_lease_s(replicas.index))
+
+    def for_missed_leases(self, index: BlockIndex) -> Wait:
+        """Return the wait for what a partner has leased in this node's place, without hearing it (rule 13)."""
+        served_until = max(map(self._partners.served_in_place_until, self._peers.partners.values()), default=-math.inf)
+        return Wait(TAKEN_OVER, served_until + self._times.unknown_lease_s(index))
+
+    def has_missed_leases(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the wait of :meth:`for_missed_leases` runs; cheap enough for every request."""
+        return not self._standing.state.is_confirmed and now < self.for_missed_leases(index).ends_at
 
     # --- the address of an ended binding ------------------------------------------------------------
 

@@ -165,8 +165,15 @@ class Eligibility(Component):
             return Refusal.NOT_AVAILABLE
         if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
             return Refusal.NOT_AVAILABLE
-        if own is None or own.state is not LEASED or occasion is RENEWING or not self._standing.is_in_doubt:
+        if (
+            own is None
+            or own.state is not LEASED
+            or occasion is RENEWING
+            or not self._authority.is_in_doubt(address, now)
+        ):
             return None
+        if self._authority.is_taken_over(address, now):  # another request may follow a release at the partner
+            return None if occasion is REBINDING else Refusal.UNKNOWN_CLIENT
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
         # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this

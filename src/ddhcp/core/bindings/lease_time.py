@@ -40,6 +40,7 @@ FEW_ADDRESSES: Final = "few-addresses"
 OLDER_NODES: Final = "older-nodes"
 CLAIM_ENDS: Final = "claim-ends"
 LEAD_TIME: Final = "lead-time"
+TAKEN_OVER: Final = "taken-over"
 OTHER_SERVER: Final = "other-server"
 
 
@@ -79,6 +80,11 @@ def begins_binding(client: Applicant, holder: Lease | None) -> bool:
     if holder is None or holder.state is OFFERED or not is_taken(holder.state):
         return True
     return holder.state is KEPT and not client.owns(holder)
+
+
+def _certain_rest_s(holder: Lease | None, now: float) -> float:
+    """Return for how long a lease still runs. One that is known only from the store may be shorter than its row."""
+    return 0.0 if holder is None or holder.renewed_at == -math.inf else max(0.0, holder.expires_at - now)
 
 
 class LeaseTimes(Component):
@@ -124,6 +130,8 @@ class LeaseTimes(Component):
         if purpose is TO_GRANT or not self._context.link_up or index not in self._table.ours:
             covered_s = self._covered_s(index, length.seconds, now)
             length.limit(covered_s if covered_s >= min(length.seconds, SHORTEST_GRANT_S) else 0, CLAIM_ENDS)
+        if self._authority.is_taken_over(address, now):
+            length.limit(_certain_rest_s(holder, now), TAKEN_OVER)
         length.is_pending = self._is_pending(client, address, holder, length.term_s, now)
         if length.is_pending and not self.can_await_replica(address):
             self.limit_to_lead_time(length)

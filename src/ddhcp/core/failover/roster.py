@@ -143,10 +143,13 @@ class RosterExchange(Component):
     def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
         """Apply a peer's roster. A verdict is void if its subject has been heard since."""
         context = self._context
+        for beacon in message.beacons:
+            if beacon.node == context.address:
+                self._partners.on_beacon_copy(sender, beacon.rank, beacon.flags, now)
         for entry in message.entries:
             peer, at = self._peers.get(entry.node), now - entry.age_s
-            if entry.node == context.address and entry.verdict:
-                self._partners.on_verdict(sender)
+            if entry.node == context.address and entry.verdict == IS_RETIRED:
+                self._partners.on_retired_by(sender, now)
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
             is_silent = peer is None or (peer.last_sign_at < at - 1 and not self._may_answer(peer))

@@ -66,6 +66,7 @@ class Peer:
     ``served_until``: when it can last have granted one of those; infinity if that is unknown.
     ``known_terms``: the longest lease time of each subnet when it last replicated.
     ``deaf_since``, ``idle_since``: since when its beacons say that it hears neither this node, nor any client.
+    ``takeover_rank``: the highest rank that it has told while it did not hear this node, last at ``takeover_told_at``.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
@@ -117,6 +118,8 @@ class Peer:
     served_until: float = math.inf
     known_terms: dict[Address, int] = field(default_factory=dict)
     deaf_since: float = math.inf
+    takeover_rank: int = 0
+    takeover_told_at: float = -math.inf
     idle_since: float = math.inf
     silent_since: float = math.inf
     sequence: int = 0

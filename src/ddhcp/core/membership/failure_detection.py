@@ -13,7 +13,8 @@ from typing import Final
 from ...dhcp.constants import BROADCAST_MAC, SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ...swarm import ServedLink
-from ..authority.partners import AFTER_RETIREMENT, HEARS_NO_CLIENT, HEARS_NO_PARTNER, Partners
+from ...swarm.identity import Roster, RosterBeacon
+from ..authority.partners import AFTER_DECLARATION, AFTER_RETIREMENT, HEARS_NO_CLIENT, HEARS_NO_PARTNER, Partners
 from ..authority.standing import Standing
 from ..compat.capabilities import joins_replica_sets, reads_beacon_flags, takes_handovers
 from ..effects import SendDhcp, SendDhcp6
@@ -233,6 +234,8 @@ class FailureDetector(Component):
         is_idle = now > self._context.absence.client_heard_at + config.lead_time_s
         flags = HEARS_NO_PARTNER | (HEARS_NO_CLIENT if is_idle and peer.partner_address < FIRST_SLOT else 0)
         self._send(peer.partner_address, rank + bytes((flags,)), may_lack_arp=True)
+        if rank and rank[0] >= AFTER_DECLARATION and self._context.has_carrier and not self._context.is_muted:
+            self._context.multicast_extension(Roster((), (RosterBeacon(peer.address, rank[0], flags),)), for_ddhcp=True)
 
     def _send(self, address: Address, rank: bytes, *, may_lack_arp: bool = False) -> None:
         """Send a beacon. ``may_lack_arp``: the receiver's frames may be lost, so a copy goes in a broadcast frame."""

@@ -98,7 +98,7 @@ class PersistedPeers(Component):
         return (
             peer.partner_address, peer.gone_at, self._partners.is_stopped(peer), peer.protected_until,
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
-            bool(peer.partner_address) and peer.has_failed, peer.served_until,
+            bool(peer.partner_address) and peer.has_failed, peer.served_until, peer.takeover_rank,
         )  # fmt: skip
 
     def save_silences(self, now: float) -> None:
@@ -174,7 +174,7 @@ class PersistedPeers(Component):
             b"" if locator == peer.address else locator, peer.capabilities, self._detector.silent_s(peer, now),
             peer.sequence, self._partners.is_stopped(peer),
             peer.protected_until if peer.protected_until > now else None, self._peers.retired.get(peer.address),
-            peer.served_until if peer.served_until < math.inf else None,
+            peer.served_until if peer.served_until < math.inf else None, peer.takeover_rank,
         )  # fmt: skip
 
 

@@ -81,6 +81,7 @@ _LENGTH_REASONS = {
     lease_time.REQUESTED: "as the client requested, within the configured bounds",
     lease_time.RESERVATION_PENDING: "until the client's reserved address is available",
     lease_time.NOT_RESERVED: "since the host's longer time is only for its reserved address",
+    lease_time.TAKEN_OVER: "since a partner that does not hear this server has taken over",
     lease_time.PARTNER_LEASE_TIME: "since a partner does not have the longer lease time yet",
     lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
     lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",

@@ -213,6 +213,11 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
             "the addresses that it has kept, and after a lease time those that it may renew. "
             f"`ddhcpctl retire {name}` also removes it."
         )
+    if view.standing == DEMOTED.name:
+        return (
+            "That partner has taken over without hearing this server, which prolongs no lease and serves no new "
+            f"client. Repair the link or, if the partner is off, run `ddhcpctl peer-down {name}`."
+        )
     if view.unconfirmed_s > 0:
         return "Known leases are still renewed."
     if view.has_resigned:

@@ -57,8 +57,8 @@ def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
 
 def takeover_text(view: RedundancyView) -> str | None:
     """Describe the waits for the addresses of the servers that are down, if there are any."""
-    waits = _for(view, PARTNERS_FREE) or _for(view, ENDED)
-    return describe_waits(waits) if waits else None
+    kinds = _for(view, PARTNERS_FREE), _for(view, ENDED)
+    return " ".join(describe_waits(waits) for waits in kinds if waits) or None
 
 
 def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:

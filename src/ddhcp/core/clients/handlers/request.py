@@ -301,7 +301,11 @@ class RequestHandler(Component):
         is_authoritative = self._context.config.policy.authoritative
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
-        is_new_here = is_authoritative and self._ownership.is_unowned(index, now) and not self._authority.is_in_doubt
+        is_new_here = (
+            is_authoritative
+            and self._ownership.is_unowned(index, now)
+            and not self._authority.is_in_doubt(address, now)
+        )
         if is_new_here and not exchange.in_use:
             # The client has probably moved here from another network with the same prefix.
             self._replies.nak(exchange, "no-owner", address, now)
