@@ -92,6 +92,16 @@ def test_a_short_restart_sends_nothing(site, how):
     assert site.wait(200) == []
 
 
+def test_a_retired_partner_is_not_reported_as_back(site):
+    site.end(1)
+    assert site.wait(200) == ["Server unreachable"]
+    survivor = site.hosts[0]
+    survivor.ask("retire", node=survivor.ask("peers")["peers"][0]["address"])
+    assert site.wait(60) == ["Server retired"]
+    problems = {each["name"]: each["text"] for each in survivor.ask("status")["problems"]}
+    assert "there is no failover" in problems["no-peers"]
+
+
 def test_a_restart_neither_repeats_nor_loses_a_message(site):
     site.broken = {MAIL}
     site.end(1)

@@ -30,6 +30,9 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
         assert not re.search(JARGON, lead + details)
         assert [line.split()[0] for line in details.splitlines()[-2:]] == ["blocks", "claims"]
 
+        assert re.search(rf"(?m)^{other} +{ADDRESSES[other]} ", server.ctl("peers"))
+        assert "called doorbell" in server.ctl("reserve")
+
         table = server.ctl("leases", "-4")
         assert "expires" in table.splitlines()[0]
         assert re.search(r" nas .* never ", table)
@@ -44,6 +47,15 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
             assert not re.search("(?i)fe80|block|claim", text)
             assert last.startswith("Block ")
             assert not re.search(JARGON, text + last)
+
+
+def test_both_servers_explain_by_the_latest_renewal(lived_in: LivedInLan) -> None:
+    for server in lived_in.servers:
+        server.ctl("leases")
+        lived_in.pass_time(100)
+        lived_in.residents.reboot([DEVICES[1]])
+        lived_in.pass_time(5)
+        assert server.json("explain", "laptop")["clients"][0]["heard_ago_s"] < 20
 
 
 def test_replies_have_their_declared_types(lived_in: LivedInLan) -> None:

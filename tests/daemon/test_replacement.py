@@ -28,7 +28,7 @@ def replaced(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)
 
-        def join_after(end):
+        def join_after(end, name="shed"):
             assert len(lan.arrive(70)) == 70  # every block is claimed
             if end == "stop":
                 lan.stop(OLD)
@@ -36,7 +36,7 @@ def replaced(tmp_path, monkeypatch):
                 lan.kill(OLD)
             if end == "peer-down":
                 lan.declare_down(OLD, at=SURVIVOR)
-            lan.add(Node(replace(lan.nodes[SURVIVOR].config, name="shed"), random.Random(1)))
+            lan.add(Node(replace(lan.nodes[SURVIVOR].config, name=name), random.Random(1)))
             lan.servers.append(Server(lan, NEW, tmp_path, resources))
             lan._boot(NEW)
             lan.pass_time(2 * ASK_EVERY_S)
@@ -84,6 +84,12 @@ def test_the_check_of_the_new_server_advises_to_retire_the_old_one(replaced, end
     assert "peer-down" not in said
     assert "add a server" not in said
     assert {"name": "attic", "state": "absent"} in found["servers"]
+
+
+def test_the_new_server_gets_the_name_of_the_retired_one(replaced):
+    survivor = replaced("crash", name="attic").servers[SURVIVOR]
+    survivor.ask("retire", node="10.0.0.2")
+    assert [each["name"] for each in survivor.ask("peers")["peers"]] == ["attic"]
 
 
 @pytest.mark.parametrize("ghosts", [1, 2])

@@ -304,7 +304,7 @@ def test_invalid_utf8_is_rejected() -> None:
             "[[reservation]]\ncalled = 'A'\n[[reservation]]\ncalled = 'a'",
             "f.toml:4: reservation[2].called: a is already used by reservation[1]",
         ),
-        ("[dhcp]\nlease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is not between"),
+        ("[dhcp]\nlease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is shorter than"),
         ("[[class]]\nname = 'a'", "f.toml:1: class[1]: class a: give a criterion"),
         ("[[subnet]]\nnetwork = '10.0.5.0/24'\nranges = ['10.0.5.9-10.0.5.1']", "f.toml:1: subnet[1]: range"),
         (
@@ -321,7 +321,7 @@ def test_invalid_utf8_is_rejected() -> None:
             "[[subnet]]\nnetwork = '10.0.5.0/24'",
             "f.toml:6: subnet[3].network: 10.0.5.0/24 overlaps 10.0.5.128/25 of subnet[1]",
         ),
-        ("dhcp.lease-time = 100\ndhcp.min-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is not between"),
+        ("dhcp.lease-time = 100\ndhcp.min-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is shorter than"),
     ],
 )  # fmt: skip
 def test_an_invalid_policy_is_reported_at_its_table(text: str, expected: str, tmp_path: Path) -> None:

@@ -484,6 +484,7 @@ class Peer(NamedNode):
     refreshes: Count
     loss: Annotated[float | None, "Estimated fraction of the peer's announcements that were lost"]
     has_key: Annotated[bool, "Whether the peer's messages are authenticated with the swarm key"]
+    client_address: NotRequired[Annotated[str, "An IPv4 address at which a partner serves clients"]]
     dashboard: NotRequired[Annotated[str, "The URL of a partner's dashboard"]]
 
 
@@ -771,6 +772,7 @@ class Host(HostFields):
     duids: list[str]
     client_ids: list[str]
     circuit_ids: list[str]
+    called: NotRequired[Annotated[list[str], "The host names by which the device is recognised"]]
     shared: bool
 
 

@@ -89,6 +89,8 @@ def _partner_rows(peer: replies.ReplicaPeer) -> Rows:
 def _subnet_rows(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
     counts = found.get("subnet_redundancy", {}).items()
     states = ", ".join(f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts if number)
+    if dict(counts).get("unproven") and any(peer["partner"] for peer in _replica_peers(found)):
+        states += " (until a client asks, or `ddhcpctl check`)"
     lines = [
         f"{_subnet_name(x['network'], x['name'])}: {count(x['used'])} used, {count(x['free'])} free" for x in subnets
     ]
@@ -133,7 +135,9 @@ def _replicas(found: replies.Redundancy) -> str:
         return "none on other servers"
     leases, lacking = found["leases"] + found.get("leases6", 0), found["unreplicated"] + found.get("unreplicated6", 0)
     stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
-    if lacking and any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
+    if not lacking:
+        return f"{stored}, no copy is missing" if leases else stored
+    if any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
         return f"{stored}, {count(lacking)} on fewer servers than intended"
     return f"{stored}, {count(lacking)} on no other reachable server"
 
@@ -398,8 +402,11 @@ def peers(rows: Sequence[Object]) -> RenderableType:
     result = table("name", "address", "software", "last seen", "refresh", "loss", right=("refresh", "loss"))
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
+        address = row.get("reached_at") or row["address"] or row["node_id"]
+        if address.startswith("fe80:"):
+            address = row.get("client_address", address)
         result.add_row(
-            text(row.get("name")), text(row.get("reached_at") or row["address"] or row["node_id"]),
+            text(row.get("name")), text(address),
             text(row.get("software") or row["kind"], "green" if row["kind"] == "ddhcp" else ""),
             _last_seen(row), text(duration(row["refresh_s"])), text(loss),
         )  # fmt: skip
@@ -524,6 +531,7 @@ def reservations(found: Object) -> RenderableType:
 
 def _matched_by(host: Object) -> str:
     others = [*host.get("duids", ()), *(PREFIX + each for each in host.get("client_ids", ()))]
+    others += [f"called {name}" for name in host.get("called", ())]
     return ", ".join(host["macs"] or others) or "by name or port"
 
 
@@ -596,7 +604,7 @@ def explanation(found: Object) -> RenderableType:
     for row in reversed(rows):
         whose = [] if subject in (found.get("mac"), found.get("duid")) else [text(row["mac"] or row["duid"])]
         decisions.add_row(text(f"{duration(row['ago_s']):>7} ago", "dim"), *whose, _decision(row))
-    return Group(text(subject, "bold"), because, Text("\nRecent decisions:"), decisions)
+    return Group(text(subject, "bold"), because, Text("\nRecent decisions of this server:"), decisions)
 
 
 def _decision(row: Object) -> Text:

@@ -35,13 +35,19 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
                 problems += _routers_outside(settings, options, client_networks, (*entry.place, dhcp.OWN_OPTIONS.name))
     for entry in settings.all_of(dhcp.SUBNET):
         if isinstance(subnet := entry.get(dhcp.SUBNET_NETWORK), IPv4Network):
-            outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if router not in subnet]
+            outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if not _is_host_in(router, subnet)]
             problems += [_problem(router, [subnet], (*entry.place, dhcp.SUBNET_ROUTERS.name)) for router in outside]
     return list({str(problem): problem for problem in reversed(problems)}.values())[::-1]
 
 
+def _is_host_in(router: IPv4Address, network: IPv4Network) -> bool:
+    return router in network and (network.num_addresses <= 2 or router not in (network[0], network[-1]))  # RFC 3021
+
+
 def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place) -> Problem:
-    where = " or ".join(map(str, networks[:3]))
+    if around := next((network for network in networks if router in network), None):
+        return Problem(f"router {router} is the network or broadcast address of {around}; give the router's own", place)
+    where = " or ".join(map(str, list(dict.fromkeys(networks))[:3]))
     return Problem(f"router {router} is not in {where}, so clients there may not reach it", place)
 
 
@@ -62,7 +68,7 @@ def _routers_outside(
 ) -> Iterator[Problem]:
     for code, read in _GATEWAYS.items():
         for router in map(IPv4Address, read(options.get(code, b""))):
-            if not any(router in network for network in networks):
+            if not any(_is_host_in(router, network) for network in networks):
                 yield _problem(router, networks, _place_of(settings, table, code))
 
 

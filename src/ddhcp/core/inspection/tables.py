@@ -115,8 +115,14 @@ class Inspection(Component):
         ids = {x.address: x.node_id for x in others if x.name == name and x.address not in self._peers.retired}
         if name == own:
             ids[self._context.address] = self._context.node_id
+        if count <= MAX_NAMESAKES and list(ids) == [address]:  # its namesakes are retired
+            return name
         is_unique = all(each[4:6] != node_id[4:6] for node, each in ids.items() if node != address)
         return f"{name}-{(node_id[4:6] if is_unique else address[-6:]).hex()}"
+
+    def retired(self) -> list[NodeIdentity]:
+        """Return the nodes that an operator has retired."""
+        return list(self._peers.retired)
 
     def client_address(self, node: NodeIdentity) -> str:
         """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""

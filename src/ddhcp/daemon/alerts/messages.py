@@ -25,15 +25,28 @@ def trial_message(server: str) -> Message:
     return Message(f"[ddhcp] {server}: Test", f"Alerts of the DHCP server {server} arrive here.", "info")
 
 
-def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str]) -> Message:
-    """Put changes into one message, the worst first. ``flapping``: the findings whose next message has to wait."""
+def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], retired: Collection[str] = ()) -> Message:
+    """Put changes into one message, the worst first.
+
+    ``flapping``: the findings whose next message has to wait. ``retired``: servers that are no longer missed, although
+    they have not returned.
+    """
+    gone = [x for x in alerts if x.name == "peer-missing" and x.has_ended and x.subject in retired]
     groups: dict[tuple[str, bool], list[Alert]] = {}
     for each in sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING)):
-        groups.setdefault((each.name, each.has_ended), []).append(each)
-    worst, *others = groups.values()
-    title = f"[ddhcp] {server}: {_heading(worst)}" + (f" (+{len(others)} more)" if others else "")
-    kind = "success" if worst[0].has_ended else "failure" if worst[0].level == FAILING else "warning"
-    return Message(title, "\n\n".join(_paragraph(group, flapping) for group in groups.values()), kind)
+        if each not in gone:
+            groups.setdefault((each.name, each.has_ended), []).append(each)
+    parts = [Message(_heading(group), _paragraph(group, flapping), _kind(group[0])) for group in groups.values()]
+    if gone:
+        heading = f"Server retired ({_one_line(listed([each.subject for each in gone]))})"
+        parts.append(Message(heading, f"{heading}\nIf only one server is left, add another for failover.", "info"))
+    worst, *others = parts
+    title = f"[ddhcp] {server}: {worst.title}" + (f" (+{len(others)} more)" if others else "")
+    return Message(title, "\n\n".join(each.body for each in parts), worst.kind)
+
+
+def _kind(alert: Alert) -> str:
+    return "success" if alert.has_ended else "failure" if alert.level == FAILING else "warning"
 
 
 def _heading(group: Sequence[Alert]) -> str:

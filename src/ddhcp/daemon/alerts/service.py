@@ -18,6 +18,7 @@ from ..api.arguments import RequestError
 from ..api.findings import FINDINGS
 from ..api.health import Problem, finding
 from ..api.redundancy import label
+from ..api.subnets import node_name
 from ..hooks import Hooks
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
@@ -143,7 +144,8 @@ class Alerts:
             if due := outbox.due(now):
                 batches[destination] = due
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
-                jobs.append((destination.url, compose(self._node.config.name, due, flapping)))
+                retired = {node_name(self._node, each) for each in self._node.inspect.retired()}
+                jobs.append((destination.url, compose(self._node.config.name, due, flapping, retired)))
 
         def done(errors: list[str] | Exception) -> None:
             self._is_sending = False

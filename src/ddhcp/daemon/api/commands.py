@@ -263,7 +263,7 @@ class Api:
         view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
         registry, others = inspect.registry(now), inspect.other_swarms(now)
         redundancy = inspect.redundancy(now)
-        is_peer_off = any(map(is_off, redundancy.peers))
+        is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, now)
@@ -455,6 +455,8 @@ class Api:
         for row, peer in zip(rows, reversed(peers[-limit:]), strict=True):
             if peer.state == "up" and is_silent(peer.address, now - peer.heard_ago_s):
                 row["state"] = "silent"
+            if address := self._node.inspect.client_address(peer.address):
+                row["client_address"] = address
             if url := self.cluster.evidence.dashboard_of(peer.address):
                 row["dashboard"] = url
         return {"peers": rows, "left_out": len(peers) - len(rows)}

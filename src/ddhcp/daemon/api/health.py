@@ -120,8 +120,8 @@ def problems(
 ) -> list[Problem]:
     """Run the health checks and return the problems, worst first.
 
-    ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped or declared down,
-    which explains a silent link.
+    ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
+    or retired, which explains a silent link.
     """
     found = [
         *_links(daemon),
@@ -286,18 +286,14 @@ def _peers(
             "older servers, the same network (-N).",
         )
     elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
-        remedy = (
-            "Start the server that is off, or add one."
-            if is_peer_off
-            else "If there are others, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that "
-            "all servers use the same link, key and block size (-b). Servers in other networks need swarm.peers and "
-            "UDP port 1236 (swarm.routed-port)."
+        unexplained = (
+            f"No other server was seen on {daemon.server_interface} for at least {duration(limit_s)}. If there are "
+            "others, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that all servers use the "
+            "same link, key and block size (-b). Servers in other networks need swarm.peers and UDP port 1236 "
+            "(swarm.routed-port)."
         )
-        yield finding(
-            "no-peers",
-            f"No other server was seen on {daemon.server_interface} for at least "
-            f"{duration(SILENT_AFTER * node.block_timeout_s)}. {remedy}",
-        )
+        explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
+        yield finding("no-peers", explained if is_peer_off else unexplained)
     peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:

@@ -189,6 +189,7 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
         "duids": [duid.hex(":") for duid in reservation.duids],
         "client_ids": [each.hex(":") for each in reservation.client_ids],
         "circuit_ids": [each.hex(":") for each in reservation.circuit_ids],
+        "called": [hostname_text(each) or "" for each in reservation.hostnames],
         **host_fields(values),
     }
 
