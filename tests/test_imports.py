@@ -214,6 +214,9 @@ def test_the_daemon_defers_heavy_imports() -> None:
     deferred = {
         "_hashlib",
         "asyncio",
+        "ddhcp.control_protocol.replies",
+        "ddhcp.daemon.api.explain",
+        "ddhcp.daemon.api.forms.commands",
         "difflib",
         "email",
         "etcd3gw",

@@ -36,6 +36,7 @@ _DUID_IN_IA: Final = 6
 _DUID_IN_CLIENT_ID: Final = 5  # after type 255 and the IAID (RFC 4361 6.1)
 _HTYPE_EUI64: Final = 27
 _EUI64_SIZE: Final = 8
+_new_ia_digest: Final = blake2b(digest_size=16).copy  # faster than the constructor with its keyword
 
 
 # --- building ---------------------------------------------------------------------------------------
@@ -102,7 +103,9 @@ def ia_identity(kind: int, iaid: int, duid: bytes) -> bytes:
 
 def ia_chaddr(key: bytes) -> bytes:
     """Return what stands for an IA's hardware address; a DHCPv6 client's MAC is not known on every path."""
-    return blake2b(key, digest_size=16).digest()
+    digest = _new_ia_digest()
+    digest.update(key)
+    return digest.digest()
 
 
 def canonical(key: bytes) -> bytes:

@@ -16,6 +16,7 @@ _PREFIX: Final = struct.Struct("!IIB16s")  # preferred and valid lifetime, lengt
 _HEADER_SIZE: Final = 12
 _ADDRESS_SIZE: Final = 24
 _PREFIX_SIZE: Final = 25
+_number: Final = int.from_bytes
 _read_header: Final = _HEADER.unpack_from
 _read_address: Final = _ADDRESS.unpack_from
 _read_prefix: Final = _PREFIX.unpack_from
@@ -102,7 +103,7 @@ def decode_address(value: bytes) -> IaLease:
     if len(value) < _ADDRESS_SIZE:
         raise DecodeError("bad-ia")
     address, preferred_s, valid_s = _read_address(value)
-    return IaLease(int.from_bytes(address, "big"), c.ADDRESS_BITS, preferred_s, valid_s)
+    return IaLease(_number(address, "big"), c.ADDRESS_BITS, preferred_s, valid_s)
 
 
 def _decode_prefix(value: bytes) -> IaLease:
@@ -111,4 +112,4 @@ def _decode_prefix(value: bytes) -> IaLease:
     preferred_s, valid_s, length, address = _read_prefix(value)
     if length > c.ADDRESS_BITS:
         raise DecodeError("bad-ia")
-    return IaLease(int.from_bytes(address, "big"), length, preferred_s, valid_s)
+    return IaLease(_number(address, "big"), length, preferred_s, valid_s)

@@ -257,7 +257,7 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
         # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
         values += (
             row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,
-            bytearray(row.hostname), row.granted_s, held_until, row.generation,
+            bytearray(row.hostname) if row.hostname else _EMPTY, row.granted_s, held_until, row.generation,
             bytearray(row.allocator) if row.allocator else _EMPTY, row.term_s, 1 if row.is_pending else 0,
             1 if row.has_agreed else 0, bytearray(row.relay_info) if row.relay_info else _EMPTY, row.fqdn_flags,
             row.stamp, bytearray(row.peer_stamps) if row.peer_stamps else _EMPTY,

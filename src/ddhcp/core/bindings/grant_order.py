@@ -69,18 +69,22 @@ class GrantOrder(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._stamped = 0
+        self._stamped = zlib.crc32(self._context.incarnation)
 
     def stamp(self, lease: Lease) -> None:
         """Mark a grant that is about to be stored. Each process begins at a random stamp, so no disk can repeat one."""
         self._stamped += 1
-        lease.stamp = (zlib.crc32(self._context.incarnation) + self._stamped) % MAX_UINT32 + 1
+        lease.stamp = self._stamped % MAX_UINT32 + 1
 
     def learn(self, lease: Lease, record: AddressRecord, sender: NodeIdentity) -> bool:
         """Note the stamp of a member's last grant. Returns whether it is new. A release covers no later stamp."""
         if record.stamp <= 0 or lease.ending.is_released_here:
             return False
-        entry, known = _entry(sender, record.stamp), _entries(lease)
+        entry = _entry(sender, record.stamp)
+        if not lease.peer_stamps:
+            lease.peer_stamps = entry
+            return True
+        known = _entries(lease)
         if entry in known:
             return False
         others = [each for each in known if each[:_TAG_SIZE] != entry[:_TAG_SIZE]]

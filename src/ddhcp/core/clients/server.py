@@ -199,11 +199,16 @@ class Server(Component):
                 return
             exchange.is_selecting, exchange.requested = True, exchange.requested or exchange.in_use or None
             exchange.in_use = request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
-        elif exchange.in_use:
+        elif exchange.in_use and not self._needs_write(exchange.in_use, now):
             exchange.renewal = CachedRenewal(request, exchange.key)
         self._requests.handle(exchange, now)
         if exchange.renewal is not None and exchange.renewal.answer is not None:
             self._renewals.remember(event.data, exchange.renewal)
+
+    def _needs_write(self, address: Address, now: float) -> bool:
+        """Return whether a renewal comes after the stored row's slack. Such renewals are too far apart to cache."""
+        lease = self._leases.at(address)
+        return lease is not None and now + lease.granted_s > lease.held_until
 
     def _is_for_this_server(self, exchange: Exchange4, reason: str, address: Address, now: float) -> bool:
         """Return whether a message names no other server. If it does, log the drop under ``reason``."""

@@ -26,25 +26,67 @@ _NETWORK: Final = 254
 _ADDRESS_SIZE: Final = 16
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, init=False, eq=False)  # generated methods would not be compiled, and each message needs them
 class Binding6:
-    """What a lease record says about a DHCPv6 binding. Unknown parts are empty or 0.
+    """What a lease record says about a DHCPv6 binding. Unknown parts are empty or 0. Never changed.
 
     ``length``: 128 for an address, else that of the delegated prefix. ``next_hop``: the client's link-local address
     or, if ``is_relayed``, the address of the relay agent next to this server. ``network``: the first address of a
     subnet on the client's link.
     """
 
-    address: int = 0
-    length: int = BITS
-    duid: bytes = b""
-    iaid: int = 0
-    mac: bytes = b""
-    next_hop: int = 0
-    is_relayed: bool = False
-    interface_id: bytes = b""
-    remote_id: bytes = b""
-    network: int = 0
+    address: int
+    length: int
+    duid: bytes
+    iaid: int
+    mac: bytes
+    next_hop: int
+    is_relayed: bool
+    interface_id: bytes
+    remote_id: bytes
+    network: int
+
+    def __init__(
+        self,
+        address: int = 0,
+        length: int = BITS,
+        duid: bytes = b"",
+        iaid: int = 0,
+        mac: bytes = b"",
+        next_hop: int = 0,
+        is_relayed: bool = False,
+        interface_id: bytes = b"",
+        remote_id: bytes = b"",
+        network: int = 0,
+    ) -> None:
+        self.address = address
+        self.length = length
+        self.duid = duid
+        self.iaid = iaid
+        self.mac = mac
+        self.next_hop = next_hop
+        self.is_relayed = is_relayed
+        self.interface_id = interface_id
+        self.remote_id = remote_id
+        self.network = network
+
+    def __eq__(self, other: object) -> bool:
+        return (
+            isinstance(other, Binding6)
+            and self.address == other.address
+            and self.length == other.length
+            and self.duid == other.duid
+            and self.iaid == other.iaid
+            and self.mac == other.mac
+            and self.next_hop == other.next_hop
+            and self.is_relayed == other.is_relayed
+            and self.interface_id == other.interface_id
+            and self.remote_id == other.remote_id
+            and self.network == other.network
+        )
+
+    def __hash__(self) -> int:
+        return (self.address >> (BITS - self.length)) & 0x3FFFFFFF  # which fits the hash of a 32-bit host
 
     @property
     def is_prefix(self) -> bool:
@@ -67,12 +109,18 @@ class Binding6:
     def encoded(self) -> bytes:
         """Return the sub-options that :func:`read_binding` reads."""
         hop = self.next_hop.to_bytes(_ADDRESS_SIZE, "big") if self.next_hop or self.is_relayed else b""
-        fields = [
-            (_LEASED, self.address.to_bytes(_ADDRESS_SIZE, "big") + OCTETS[self.length]), (_MAC, self.mac),
-            (_RELAY if self.is_relayed else _NEXT_HOP, hop), (RELAY_CIRCUIT_ID, self.interface_id),
-            (RELAY_REMOTE_ID, self.remote_id), (_NETWORK, self.network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0")),
-        ]  # fmt: skip
-        return b"".join([OCTETS[code] + OCTETS[len(value)] + value for code, value in fields if value])
+        return b"%b%b%b%b%b%b" % (
+            _suboption(_LEASED, self.address.to_bytes(_ADDRESS_SIZE, "big") + OCTETS[self.length]),
+            _suboption(_MAC, self.mac),
+            _suboption(_RELAY if self.is_relayed else _NEXT_HOP, hop),
+            _suboption(RELAY_CIRCUIT_ID, self.interface_id),
+            _suboption(RELAY_REMOTE_ID, self.remote_id),
+            _suboption(_NETWORK, self.network.to_bytes(_ADDRESS_SIZE, "big").rstrip(b"\0")),
+        )
+
+
+def _suboption(code: int, value: bytes) -> bytes:
+    return b"%b%b%b" % (OCTETS[code], OCTETS[len(value)], value) if value else b""
 
 
 NOWHERE: Final = Binding6()

@@ -70,8 +70,8 @@ def slot_of(address: int, length: int) -> Address:
         number = ((value ^ value >> _HALF) * _INVERSE & _MASK) ^ _key(network)
         if number < SCATTERED:
             return Address(scattered_page_slot(network, number >> PAGE_BITS) + number % PAGE_SIZE)
-    unit = address >> (BITS - length)
-    return Address(page_slot(length, unit >> PAGE_BITS) + unit % PAGE_SIZE)
+    unit = address if length == BITS else address >> (BITS - length)
+    return Address(page_slot(length, unit >> PAGE_BITS) + (unit & (PAGE_SIZE - 1)))
 
 
 def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]:

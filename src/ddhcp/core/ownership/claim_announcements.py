@@ -145,8 +145,10 @@ class Announcer(Component):
         if now >= self._waits_until or index not in self._extensions:
             return 0
         until = now + lease_s + CLAIM_MARGIN_S
-        numbers = [each.number for each in self._extensions[index] if each.before < until and each.number < _AT_ONCE]
-        return numbers[-1] if numbers else 0
+        for each in reversed(self._extensions[index]):
+            if each.before < until and each.number < _AT_ONCE:
+                return each.number
+        return 0
 
     def forget_extensions(self) -> None:
         """Discard the record of block claim extensions that may not have been sent."""

@@ -3,6 +3,8 @@
 A request is an object with a "command" and its arguments. A response has "api" set to :data:`API_VERSION`; within a
 version, keys are only added. Lists are paginated to bound the response time (see :mod:`ddhcp.core.inspection`). A page
 with a "next" is not the last, even if it is short or empty.
+
+The larger commands are imported at their first use, which keeps the idle daemon small.
 """
 
 from __future__ import annotations
@@ -38,19 +40,13 @@ from .arguments import (
     RequestError,
     int_argument,
 )
-from .check import Check
-from .client_commands import ClientCommands
-from .client_list import ClientList
 from .config_commands import ConfigCommands
-from .explain import explain_address, explain_client, known_lease, with_block
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
 from .findings import FAILING
-from .forms.commands import list_entries, set_entry
 from .health import DaemonState, Problem, problems, worst_level
 from .lease_list import LeaseList
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
-from .reservation_list import ReservationList
 from .rows import (
     address_text,
     block_row,
@@ -66,7 +62,11 @@ from .verdicts import declare_peer_down, end_waits, retire_peer
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
+    from .check import Check
+    from .client_commands import ClientCommands
+    from .client_list import ClientList
     from .dhcp6.explain import Explainer
+    from .reservation_list import ReservationList
 
 API_VERSION = 1
 
@@ -154,8 +154,8 @@ class Api:
             "config-log": lambda arguments: self._config.log(arguments),
             "config-restore": lambda arguments: self._config.restore(arguments),
             "config-resolve": lambda arguments: self._config.resolve(arguments),
-            "config-entries": lambda arguments: list_entries(self._config, arguments),
-            "set-entry": lambda arguments: set_entry(self._config, arguments),
+            "config-entries": self._list_entries,
+            "set-entry": self._set_entry,
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "peer-down": lambda arguments: declare_peer_down(
@@ -187,6 +187,8 @@ class Api:
 
     @cached_property
     def _check(self) -> Check:
+        from .check import Check
+
         return Check(self._node, self.cluster.evidence, self._redundancy, self.findings, self._clock)
 
     @cached_property
@@ -196,10 +198,14 @@ class Api:
     @cached_property
     def clients(self) -> ClientList:
         """The clients of all nodes."""
+        from .client_list import ClientList
+
         return ClientList(self._node, self._pool, self._leases_of_node, self.cluster)
 
     @cached_property
     def _clients6(self) -> ClientList:
+        from .client_list import ClientList
+
         return ClientList(self._node, self._pool, self._leases_of_node, self.cluster, ipv6=True)
 
     @cached_property
@@ -210,6 +216,8 @@ class Api:
 
     @cached_property
     def _hosts(self) -> ReservationList:
+        from .reservation_list import ReservationList
+
         return ReservationList(self._node, self._host.shared_config, self._recent)
 
     @cached_property
@@ -226,7 +234,19 @@ class Api:
 
     @cached_property
     def _client_commands(self) -> ClientCommands:
+        from .client_commands import ClientCommands
+
         return ClientCommands(self._node, self._config, self.cluster, self._hosts, self._clock)
+
+    def _list_entries(self, arguments: Arguments) -> Mapping[str, object] | Deferred[Any]:
+        from .forms.commands import list_entries
+
+        return list_entries(self._config, arguments)
+
+    def _set_entry(self, arguments: Arguments) -> Deferred[Answer]:
+        from .forms.commands import set_entry
+
+        return set_entry(self._config, arguments)
 
     def host_names(self) -> HostNames:
         """The host name lookup for the active configuration."""
@@ -475,6 +495,8 @@ class Api:
         }
 
     def _explain(self, arguments: Arguments) -> Answer:
+        from .explain import explain_address, explain_client, known_lease, with_block
+
         subject = arguments["subject"]
         now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:

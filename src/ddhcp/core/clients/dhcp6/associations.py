@@ -179,11 +179,12 @@ class Associations(Component):
             self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
             return
         chosen = self._choose(association, named)
-        slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
-        if kind == c.SOLICIT or (kind == c.REQUEST and slot is None):
-            self._allocate(transaction, association, slot or NO_ADDRESS, now)
-        elif kind == c.REQUEST and slot is not None:
-            self._request(transaction, association, slot, now, is_selecting=True)
+        if kind in (c.SOLICIT, c.REQUEST):
+            slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
+            if kind == c.SOLICIT or slot is None:
+                self._allocate(transaction, association, slot or NO_ADDRESS, now)
+            else:
+                self._request(transaction, association, slot, now, is_selecting=True)
         elif chosen is None:
             lease = self._pools.binding(transaction, association)
             if lease is not None and lease.state in HELD:
@@ -288,9 +289,8 @@ class Associations(Component):
         reserved = self._pools.reserved(transaction, association)
         association.pool = self._pools.for_slot(transaction, association, slot, reserved)
         exchange = self._exchange(transaction, association, "REQUEST", association.pool, reserved)
-        if self._slots.run_at(slot) is not None:
-            address, length = self._slots.leased_at(slot)
-            exchange.ipv6 = transaction.location.of(association.identity, address, length)
+        if (run := self._slots.run_at(slot)) is not None:
+            exchange.ipv6 = transaction.location.of(association.identity, run.address_at(slot), run.length)
         if self._leases.has_block(self._context.pool.index_of(slot)):
             # Not at the Reply: a partner may answer the same Solicit meanwhile, and each would end the other's lease.
             other = self._leases.other_binding(slot, association.identity)
@@ -355,6 +355,8 @@ class Associations(Component):
 
     def _end_replaced(self, transaction: Transaction, now: float) -> None:
         for association in transaction.associations:
+            if not association.withdrawn and not association.former:
+                continue
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
             refused = {slot_of(x.address, x.length): x.valid_s for x in association.withdrawn}
@@ -392,8 +394,8 @@ class Associations(Component):
         """Put what was granted into the Reply. Anything else that a renewing IA names is withdrawn."""
         association.slot, association.lease_s, association.is_granted = slot, lease_s, True
         if transaction.request.kind in (c.RENEW, c.REBIND):
-            granted = self._slots.leased_at(slot)
-            others = [x for x in _named(association.ia) if (x.address, x.length) != granted]
+            address, length = self._slots.leased_at(slot)
+            others = [x for x in _named(association.ia) if x.address != address or x.length != length]
             association.withdrawn = [self._withdrawn(association, each, now) for each in others]
         self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)

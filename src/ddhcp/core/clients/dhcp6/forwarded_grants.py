@@ -28,9 +28,10 @@ class ForwardedGrants(Component):
     def note(self, slot: Address, identity: bytes, ipv6: Binding6 | None, now: float) -> None:
         """Have ``ipv6`` stored with a lease that was just acknowledged, unless it is there already."""
         lease = self._leases.at(slot)
+        if ipv6 is None or (lease is not None and lease.state is LEASED and ipv6 == lease.ipv6):
+            return
         is_stored = self._leases.has_block(self._context.pool.index_of(slot))
-        is_complete = lease is not None and lease.state is LEASED and lease.ipv6 == ipv6
-        if ipv6 is not None and is_stored and not is_complete and len(self._details) < MAX_PENDING:
+        if is_stored and len(self._details) < MAX_PENDING:
             self._complete(slot, identity, ipv6, now)
             self._details[slot] = identity, ipv6
             self._due.set(slot, now + REPLICATED_AFTER_S)

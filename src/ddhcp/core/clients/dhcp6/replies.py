@@ -55,12 +55,14 @@ class Replies6(Component):
         bound = [each for each in transaction.associations if each.slot]
         t1_s = t2_s = INFINITE_LEASE_S if bound else UNSERVED_RETRY_S  # for a client with only deprecated addresses
         for each in transaction.associations:
-            leases = list(each.withdrawn)
+            leases: list[IaLease] = []
             if each.slot:
                 terms = self._policies.terms_of(client, each.pool)
-                leases.insert(0, self._lease(each, terms, now))
+                leases.append(self._lease(each, terms, now))
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
+            if each.withdrawn:
+                leases += each.withdrawn
             if leases or each.status is not None:
                 # dhclient discards an IA with a status, and would go on using what that IA withdraws.
                 _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, None if leases else each.status))
@@ -125,9 +127,11 @@ class Replies6(Component):
 
     def _options(self, transaction: Transaction, terms: Terms) -> dict[int, bytes]:
         requested = transaction.request.requested_options
-        options = {x: terms.options[x] for x in (*requested, *terms.forced) if x in terms.options}
-        if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
-            options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
+        options = {x: terms.options[x] for x in requested if x in terms.options}
+        if terms.forced:
+            options.update({x: terms.options[x] for x in terms.forced if x in terms.options})
+            if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
+                options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
         is_wanted = c.OPT_ADDR_REG_ENABLE in requested or c.OPT_ADDR_REG_ENABLE in terms.forced
         if is_wanted and c.OPT_ADDR_REG_ENABLE not in terms.suppressed:
             options[c.OPT_ADDR_REG_ENABLE] = b""

@@ -33,7 +33,8 @@ class Retries:
             if each.loses_lease:  # the next Renew confirms the refusal, which frees that address for other clients
                 t1_s = min(t1_s, WITHDRAWN_RETRY_S)
             if each.slot:
-                self._since.pop(key, None)
+                if self._since:
+                    self._since.pop(key, None)
             elif each.pool:
                 is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
                 since = self._since.get(key, now) if is_renewal else now

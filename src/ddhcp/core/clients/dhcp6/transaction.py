@@ -89,7 +89,7 @@ def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
     if ia.kind != c.OPT_IA_NA:
         return [Association(ia, duid, ia.kind)]
     if len(client.groups) < 2:
-        return [Association(ia, duid, next(iter(client.groups), GLOBAL))]
+        return [Association(ia, duid, next((group for group in client.groups), GLOBAL))]
     found = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(client.groups)]
     for lease in ia.leases:
         homes = [x for x in found if any(lease.address in network for network in client.groups[x.group])]

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from typing import TYPE_CHECKING
 
-from ....control_protocol.replies import ChangedField
 from ...shared_config.records import IPV6, ORDER
 from .text import text_of
 from .titles import title_of
+
+if TYPE_CHECKING:
+    from ....control_protocol.replies import ChangedField
 
 
 def changed_fields(key: str, before: str | None, after: str | None) -> list[ChangedField]:
