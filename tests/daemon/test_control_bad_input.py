@@ -212,6 +212,15 @@ def test_a_slow_client_times_out(server: Server, sent: bytes) -> None:
             pass
 
 
+@pytest.mark.parametrize("sent", [_GOOD, _LONG], ids=["short", "long"])
+def test_a_request_that_has_waited_for_a_busy_loop_is_answered(server: Server, sent: bytes) -> None:
+    with server.connect() as client:
+        server.turn()
+        client.send(sent)
+        server.control.close_overdue(server.now + 2 * MAX_CONNECTION_S)
+        assert server.read(client) == server.ask(sent)
+
+
 def test_the_listener_backs_off_when_descriptors_run_out(server: Server) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with server.connect() as client:

@@ -18,7 +18,7 @@ from ..runtime.deferred import Deferred
 from .peer_user import user_of
 
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
-MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
+MAX_CONNECTION_S = 5.0  # for a client to send its request, and again to read the answer
 MAX_DEFERRED_S = 120.0  # timeout of deferred responses, such as a large reload
 ACCEPT_PAUSE_S = 1.0  # back-off after a failed accept, because the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
@@ -164,6 +164,7 @@ class ControlSocket:
                     answer.then(lambda _: REQUESTS.release(connection))  # the work may outlast its connection
                     answer.then(partial(self._on_answer, sock))
                     return
+                connection.until = now + MAX_CONNECTION_S
                 connection.set_answer(answer)
                 self._selector.modify(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
             while connection.answer:
@@ -221,7 +222,9 @@ class ControlSocket:
     def close_overdue(self, now: float) -> None:
         """Close control connections that took too long; accept again after a pause."""
         for sock, connection in list(self._connections.items()):
-            if connection.until <= now:
+            if connection.until <= now and not connection.is_deferred and connection.answer is None:
+                self._progress(sock, now)  # the request may have waited for a busy loop
+            if connection.until <= now and sock in self._connections:
                 self._close_connection(sock)
         if self._accept_again_at is not None and self._accept_again_at <= now:
             self._accept_again_at = None
