@@ -95,6 +95,7 @@ class Pair:
 
     def see_off_visitors(self):
         """End the leases of this file's clients, as the range has few free addresses."""
+        self.switch.crowd.clients.clear()  # or they would answer ARP for their released addresses
         for row in get(FIRST, self.token, "clients?search=B8:27:EB&state=leased")["clients"]:
             self.attic.run(f"ddhcpctl release {row['address']}")
 

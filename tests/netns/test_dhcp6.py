@@ -202,6 +202,9 @@ def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site:
     assert not any("internal-error" in node.read_log() for node in nodes)
 
 
+DHCP4_TAPS = 1  # DHCPv4 has a socket for all frames too, to see repeaters
+
+
 def dhcp6_sockets(site: Site, machine: int) -> int:
     """Count the sockets on port 547, for ICMPv6, and for all frames."""
     tables = site.run(machine, "cat /proc/net/udp6 /proc/net/raw6 /proc/net/packet")
@@ -226,7 +229,7 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     wait(node.is_responding, "the daemon")
     assert capabilities(node) == 1 << 10 | 1 << 12 | 1 << 13
     wait(lambda: not site.routes(0, PROTOCOL), "the end of a stale route")
-    assert dhcp6_sockets(site, 0) == 0
+    assert dhcp6_sockets(site, 0) == DHCP4_TAPS
 
     def edit(subnets: str) -> None:
         file.write_text(ROUTING + TIMERS + subnets)
@@ -258,9 +261,9 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     site.stop(clients[0].home)
     site.run(1, f"cd {clients[0].home}; dhclient -6 -N -P -r -cf /dev/null -sf /bin/true -lf leases --no-pid lan0")
     wait(lambda: len(site.routes(0, PROTOCOL)) == len(clients) - 1, "the end of a released prefix's route")
-    assert dhcp6_sockets(site, 0) == 4
+    assert dhcp6_sockets(site, 0) == DHCP4_TAPS + 4
     edit("")
-    assert dhcp6_sockets(site, 0) == 0
+    assert dhcp6_sockets(site, 0) == DHCP4_TAPS
     assert "no-router-advertisement" not in problems(node)
     assert "internal-error" not in node.read_log()
 
