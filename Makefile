@@ -8,6 +8,8 @@ JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
 # The flood test runs alone: it needs one core for the flood and one for the server.
 FLOOD_TEST := tests/netns/test_client_flood.py
+# These only compute, and have no timeouts, so .ci/run lets them fill the pauses of the others.
+MODEL_TESTS := tests/model tests/sim
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
@@ -28,6 +30,7 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 .PHONY: bench-setup deb-python evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: test-newest compiled test-all test-slow test-network test-emulated test-packages test-compiled
+.PHONY: test-models test-flood
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -130,7 +133,7 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 
 test-all: test test-slow test-compiled test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
 
-test-slow: test-network test-emulated test-packages ## run only the tests marked slow (as root)
+test-slow: test-network test-emulated test-models test-packages test-flood ## run only the tests marked slow (as root)
 
 # These need no build, so .ci/run compiles while they wait for their timers.
 test-network: venv-dev build/automation.stamp
@@ -141,10 +144,17 @@ test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds or W
 	@tools/unpack test
 	@$(BIN)/python -m pytest tests/emulated $(PYTEST_ARGS)
 
+test-models: venv-dev
+	@tools/unpack test slow
+	@$(PYTEST) -n $(JOBS) -m slow $(MODEL_TESTS) $(PYTEST_ARGS)
+
 test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS)
+	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(addprefix --ignore ,$(MODEL_TESTS)) $(PYTEST_ARGS)
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore tests/netns $(PYTEST_ARGS)
+
+test-flood: venv-dev
+	@tools/unpack test
 	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
 test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newest Python (as root)
