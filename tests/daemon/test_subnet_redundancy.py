@@ -20,8 +20,9 @@ from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.cluster import reports
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
 from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
+from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.links.own_addresses import OwnAddress
-from ddhcp.daemon.links.trial import ATTEMPTS, REPEAT_S, Results
+from ddhcp.daemon.links.trial import ATTEMPTS, REPEAT_S
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay

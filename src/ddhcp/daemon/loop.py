@@ -39,11 +39,11 @@ from .core_config import for_mesh, network_mismatches, network_warnings
 from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
+from .links.examination import Examination, Results
 from .links.families import as_served, is_ipv6_only
 from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
 from .links.peer_links import PeerLinks
-from .links.trial import examine
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
 from .names.leases import LocalLeases
@@ -94,6 +94,12 @@ _COUNTERS = tuple(
 
 def _ignore_signal(number: int, frame: FrameType | None) -> None:
     """Do nothing: the signal reaches the loop through the wakeup descriptor."""
+
+
+def _examine(wanted: Examination) -> Results:
+    from .links.trial import examine  # lazy, for less memory
+
+    return examine(wanted)
 
 
 class Loop:
@@ -182,7 +188,7 @@ class Loop:
         self._cluster.shares_leases = shares_clients
         addresses = self._control_handler.addresses
         self._cluster.evidence.addresses = addresses.of_machine
-        self._cluster.evidence.examine = lambda wanted: tasks.run(partial(examine, wanted))
+        self._cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
         self._watch(addresses.fileno(), lambda now: addresses.refresh())
         self._config = config
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write))

@@ -26,13 +26,11 @@ from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
 from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
 from . import edit_rules
-from .affected_clients import AffectedClients, ListLeases, Losses, may_take_addresses
 from .arguments import (
     Answer,
     Arguments,
     RequestError,
 )
-from .forms.difference import changed_fields
 from .health import Problem, finding
 from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
@@ -41,6 +39,7 @@ from .upload import Upload
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
+    from .affected_clients import ListLeases, Losses
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
@@ -162,6 +161,8 @@ class ConfigCommands:
         return reservation_warning(inspect.redundancy(now), allocators)
 
     def _count_clients(self, edit: Edit) -> Deferred[Losses]:
+        from .affected_clients import AffectedClients, Losses, may_take_addresses  # lazy, for less memory
+
         if edit.configurations is None or not may_take_addresses(edit.changes):
             return settled(Losses())
         return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).find()
@@ -499,6 +500,8 @@ def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
 
 
 def _difference_row(key: str, before: str | None, after: str | None) -> Answer:
+    from .forms.difference import changed_fields  # lazy, for less memory
+
     show = labels.display if key.startswith(LABEL) else entries.display
     return {"key": key, "before": show(before), "after": show(after), "fields": changed_fields(key, before, after)}
 

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ...control_protocol import client_ids
-from ...control_protocol.client_search import matcher
 from ...core import Node, Pool, dotted
 from ...core.policy import Policy
 from ...core.records import StoredLease
@@ -62,6 +61,8 @@ class LeaseList:
         return self._rows(found, is_replica=copies), following
 
     def _ipv6_filter(self, text: str, state: str) -> LeaseFilter:
+        from ...control_protocol.client_search import matcher  # lazy, for less memory
+
         matches, slots, names = matcher(text), self._node.inspect.slots, self.names()
 
         def has_text(lease: StoredLease) -> bool:

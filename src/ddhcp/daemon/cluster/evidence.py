@@ -16,7 +16,7 @@ from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...core.state.limits import remember
 from ...primitives.identifiers import NO_PEER, NodeIdentity
-from ..links.trial import Examination, Link, Results
+from ..links.examination import Examination, Link, Results
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
 from .reports import (

@@ -10,16 +10,16 @@ import contextlib
 import os
 import socket
 import struct
-from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv6Address, ip_address
-from typing import Final, NamedTuple
+from typing import Final
 
 from ...core import dotted
 from ...dhcp import DecodeError
 from ...settings.config_warnings import is_unreachable
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
+from .examination import Examination, Link, Neighbour, Results
 from .interfaces import Interface, get_interface
 from .other_servers import Probe, Sender, ask_servers, note_sender
 from .questions import Questions
@@ -40,42 +40,6 @@ _MAX_FRAME_BYTES: Final = 9216
 _UDP: Final = struct.Struct("!HHHxx")
 _UDP6_AT: Final = 54  # after the Ethernet and IPv6 headers
 _ALL_DHCP6_SERVERS: Final = IPv6Address("ff02::1:2").packed  # RFC 8415 7.1
-
-Neighbour = tuple[str, str]  # an interface, and an IPv4 address on its link
-
-
-class Link(NamedTuple):
-    """One address family on a client interface."""
-
-    name: str
-    is_ipv6: bool
-
-
-class Examination(NamedTuple):
-    """The links on which to ask, the addresses of the DNS servers, and the routers.
-
-    ``seeks_conflicts``: no other host should have this machine's addresses, as the nodes of a mesh do.
-    """
-
-    links: list[Link]
-    resolvers: list[str]
-    routers: list[Neighbour]
-    seeks_conflicts: bool
-
-
-@dataclass(slots=True)
-class Results:
-    """Who has answered on each link that could be tried, and why clients cannot use each DNS server, or "".
-
-    ``routers``: whether each that could be asked has answered. ``conflicts``: the MAC of another host that has
-    one of this machine's addresses.
-    """
-
-    answers: dict[Link, list[Sender]]
-    resolvers: dict[str, str]
-    began_at: float = 0.0
-    routers: dict[Neighbour, bool] = field(default_factory=dict)
-    conflicts: dict[Neighbour, str] = field(default_factory=dict)
 
 
 def examine(wanted: Examination) -> Results:
