@@ -134,7 +134,7 @@ def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_d
     file = tmp_path / "ddhcp.toml"
     file.write_text(
         f'client-interfaces = ["lan0"]\n{TIMERS}[[subnet]]\nnetwork = "::/64"\ninterface = "lan0"\n'
-        'prefix-pools = [{ prefix = "::/48", length = 56 }]\n'
+        'prefix-pools = [{ prefix = "::/56", length = 60 }]\n'
     )
     for machine in (*SERVERS, ROUTER):
         site.plug(machine)
@@ -146,9 +146,9 @@ def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_d
     routers = [Client(site, machine, 0, program) for machine, program in enumerate(PROGRAMS, 3)]
 
     def are_numbered_beside(link: IPv6Network) -> bool:
-        """Whether each router prefers just one prefix, its own, from the provider's present /48."""
-        held = [{prefix_of(x.address) for x in router.held()[1] if x.preferred_s} for router in routers]
-        usable = set(map(str, link.supernet(16).subnets(8))) - {prefix_of(str(link[0]))}
+        """Whether each router prefers just one prefix, its own, from the provider's present /56."""
+        held = [{prefix_of(x.address, 60) for x in router.held()[1] if x.preferred_s} for router in routers]
+        usable = set(map(str, link.supernet(8).subnets(4))) - {prefix_of(str(link[0]), 60)}
         return all(len(each) == 1 for each in held) and len(usable & set().union(*held)) == len(routers)
 
     wait(lambda: are_numbered_beside(OLD), "delegations from the first prefix")

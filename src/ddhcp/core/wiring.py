@@ -56,6 +56,7 @@ from .failover.claim_takeover import ClaimTakeover
 from .failover.first_contact import FirstContact
 from .failover.handover import Handover
 from .failover.own_identity import OwnIdentity
+from .failover.prefix_halves import PrefixHalves
 from .failover.roster import RosterExchange
 from .failover.supervisor import Supervisor
 from .identity.peer import Peer
@@ -103,6 +104,7 @@ from .state.internal_events import (
     Continuation,
     IdentitySettled,
     LinksChanged,
+    NoBlockToClaim,
     OtherServerChosen,
     PeerChanged,
     RecordsStored,
@@ -189,8 +191,19 @@ class Components(State):
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
         takeover = AddressTakeover(self, partners, waits, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
+        halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)
         self.supervisor = Supervisor(
-            self, own_blocks, channels, data_loss, authority, agreement, selector, claim_takeover, takeover, balancer
+            self,
+            own_blocks,
+            channels,
+            data_loss,
+            authority,
+            agreement,
+            selector,
+            claim_takeover,
+            takeover,
+            balancer,
+            halves,
         )
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
@@ -388,6 +401,8 @@ class Components(State):
                     self.ensure_supply(now)
                 elif isinstance(event, BlockSettled):
                     settled.append(event.index)
+                elif isinstance(event, NoBlockToClaim):
+                    self._halves.take(event.scope, now)
                 elif isinstance(event, UnknownLeasesExpired):
                     self.termination.require_probes(event.index)
                 elif isinstance(event, ScopesRenumbered):

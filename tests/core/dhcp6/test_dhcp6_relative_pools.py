@@ -6,8 +6,11 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
+from ddhcp.core.membership import discovery
 from ddhcp.core.policy import PrefixPool
+from ddhcp.swarm.constants import CAN_HALVE
 from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
 
 OLD, NEW, LOCAL = "2001:db8:1::", "2001:db8:2:a01::", "fd00:1::"
@@ -40,7 +43,7 @@ def test_a_delegation_lasts_as_long_as_the_providers_prefix():
 @pytest.mark.parametrize("site", range(2, 8))
 @pytest.mark.parametrize("dead", [0, 1])
 def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_returns(dead, site):
-    lan = lan_with(2, replace(WHOLE, length=64))
+    lan = lan_with(2, WHOLE)
     routers = [lan.client(kinds=[PD]) for _ in range(3)]
     assert all(router.boot() for router in routers)
     lan.kill(dead)
@@ -54,9 +57,69 @@ def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_r
     assert [each for router in routers for each in router.rebind()] == held
 
 
+def fill(lan, at):
+    """Boot routers at a server until two in a row get nothing, and return the others."""
+    routers = []
+    while (router := lan.client(kinds=[PD], at=at)).boot() or router.boot():
+        routers.append(router)
+    return routers
+
+
+def distinct(routers):
+    held = [each for router in routers for each in router.held]
+    assert len(set(held)) == len(held)
+    return held
+
+
+@pytest.mark.parametrize("site", [2, 4])
+@pytest.mark.parametrize("event", ["none", "restart", "written-out"])
+def test_both_sides_of_a_partition_delegate_their_own_half_of_a_new_pool(site, event):
+    lan = lan_with(2, WHOLE)
+    lan.partition()
+    if event == "written-out":
+        pool = PrefixPool(prefix(f"2001:db8:{site}::/56"), 60)
+        lan.edit(1, followed6=(replace(FOLLOWED, prefix_pools=(pool,)),))
+    lan.set_prefixes({f"2001:db8:{site}::": FOREVER})
+    first = [lan.client(kinds=[PD], at=at) for at in (0, 1)]
+    assert all(router.boot() for router in first)
+    if event == "restart":
+        lan.start(0)
+        lan.start(1)
+        lan.run_for(120)
+    sides = [[first[at], *fill(lan, at)] for at in (0, 1)]
+    assert sorted(map(len, sides)) == [7, 8]
+    routers = sides[0] + sides[1]
+    held = distinct(routers)
+    lan.partition(False)
+    lan.run_for(60)
+    assert not fill(lan, None)
+    for router in routers:
+        router.at = 1 - router.at
+    assert [each for router in routers for each in router.rebind()] == held
+
+
+@pytest.mark.parametrize("dead", [0, 1])
+def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(dead):
+    lan = lan_with(2, WHOLE)
+    lan.partition()
+    lan.set_prefixes({NEW: FOREVER}, dead)
+    unheard = fill(lan, dead)
+    lan.kill(dead)
+    lan.run_for(20)
+    lan.declare_down(dead, at=1 - dead)
+    lan.set_prefixes({NEW: FOREVER})
+    routers = fill(lan, 1 - dead)
+    assert len(distinct(routers + unheard)) == 15
+    for _ in range(3):
+        lan.run_for(lan.nodes[1 - dead].config.lead_time_s / 2)
+        assert all(router.renew() for router in routers)
+    assert len(distinct(routers + fill(lan, 1 - dead))) == 15
+
+
 @pytest.mark.parametrize("site", [2, 3, 7])
-def test_a_pool_of_one_block_that_falls_to_the_dead_server_waits_for_the_takeover(site):
+def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_takeover(site, monkeypatch):
     """Beyond a partition, that server would delegate the same prefixes."""
+    monkeypatch.setattr(discovery, "CAPABILITIES", CAPABILITIES & ~CAN_HALVE)
     lan = lan_with(2, WHOLE)
     router = lan.client(kinds=[PD])
     old = router.boot()

@@ -18,7 +18,7 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
-from ...swarm.constants import CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_STAND_BY, CAN_WIDEN, WANTS_STANDBY
+from ...swarm.constants import CAN_HALVE, CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_STAND_BY, CAN_WIDEN, WANTS_STANDBY
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
@@ -38,6 +38,7 @@ CAPABILITIES: Final = (
     | CAN_INHERIT_SHARE
     | CAN_WIDEN
     | CAN_STAND_BY
+    | CAN_HALVE
 )
 
 
@@ -155,6 +156,11 @@ def wants_standby(peer: Peer) -> bool:
 def reads_beacon_flags(peer: Peer) -> bool:
     """Return whether a partner, heard or stored, can tell a node that receives nothing from one that serves."""
     return bool(peer.capabilities & CAN_STAND_BY)
+
+
+def halves_prefix_blocks(peer: Peer) -> bool:
+    """Return whether a peer, heard or stored, is a partner that leaves this node half of each new block of prefixes."""
+    return bool(peer.partner_address) and bool(peer.capabilities & CAN_HALVE)
 
 
 def has_wide_slots(peer: Peer) -> bool:

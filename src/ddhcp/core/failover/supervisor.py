@@ -24,6 +24,7 @@ from ..state.timers import Timers
 from .address_balancing import AddressBalancer
 from .address_takeover import AddressTakeover
 from .claim_takeover import ClaimTakeover
+from .prefix_halves import PrefixHalves
 
 REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
@@ -37,7 +38,7 @@ class Supervisor(Component):
     def __init__(
         self, state: State, own_blocks: OwnBlocks, channels: Channels, data_loss: DataLoss, authority: Authority,
         agreement: ExpiryAgreement, selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover,
-        balancer: AddressBalancer,
+        balancer: AddressBalancer, halves: PrefixHalves,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._own_blocks = own_blocks
@@ -49,6 +50,7 @@ class Supervisor(Component):
         self._claim_takeover = claim_takeover
         self._takeover = takeover
         self._balancer = balancer
+        self._halves = halves
         self._review_at: Timers[BlockIndex] = Timers()
         self._review_all_at = self._compare_at = self._stop_by = math.inf
         self._reviewed_at = -math.inf
@@ -183,6 +185,8 @@ class Supervisor(Component):
         if not state.is_allocating and state is not HELD:
             return due[0]
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
+        if state.is_allocating:
+            self._halves.pass_on(replicas, now)
         due.append(self._takeover.inherit(replicas, now))
         self._balancer.return_unneeded(replicas, now)
         due += (self._takeover.allocates_from(replicas, peer.address) for peer in replicas.peers)

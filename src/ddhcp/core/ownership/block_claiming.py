@@ -21,6 +21,7 @@ from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
+from ..state.internal_events import NoBlockToClaim
 from ..state.limits import remember
 from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
@@ -121,6 +122,8 @@ class BlockClaimer(Component):
             self._claim_free(chosen, now)
             if scope:
                 (self._demand.full.add if len(chosen) < wanted else self._demand.full.discard)(scope)
+                if not chosen:
+                    self._context.internal_events.append(NoBlockToClaim(scope))
             elif chosen:
                 self._is_pool_full = False
             elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):

@@ -145,6 +145,12 @@ class ClaimArbitration(Component):
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
         return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
+    def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
+        """Return whether only the silence of a peer keeps this node from claiming a free address block."""
+        if not self._is_silent(peer, now) or self._silent_since_pause(now):
+            return False
+        return not self.may_choose(index, now)
+
     def _silent_since_pause(self, now: float) -> list[Peer]:
         """Return the peers that have announced no claims since this node resumed from a long pause."""
         context = self._context

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm.sync import BlockSection
 from ..identity.peer import Peer
 
@@ -30,6 +30,13 @@ class UnknownLeasesExpired:
     """Any lease that a former owner granted in address block ``index`` has expired."""
 
     index: BlockIndex
+
+
+@dataclass(slots=True)
+class NoBlockToClaim:
+    """``scope`` needs more free addresses, and has no block that this node could claim."""
+
+    scope: ScopeNumber
 
 
 @dataclass(slots=True)

@@ -1,0 +1,109 @@
+"""Divide each new block of delegated prefixes between two partners, by a rule that needs no message.
+
+A prefix pool may be a single block, and appears unannounced when the provider's prefix changes. Shares of whole blocks
+would leave a survivor with nothing. So a block's founder passes the partner's half on before it allocates, and a node
+that cannot get consent takes its own half without a claim. Both write the same records, which later merge as equals.
+"""
+
+from __future__ import annotations
+
+from ...primitives.digests import blake2b
+from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
+from ..authority.partners import Partners
+from ..authority.waits import Waits
+from ..bindings.record_publisher import REASSIGN, Publisher
+from ..bindings.unclaimed_blocks import UnclaimedBlocks
+from ..compat.capabilities import halves_prefix_blocks
+from ..identity.peer import Peer
+from ..ipv6.prefix import BITS
+from ..ownership.block_claiming import MAX_CANDIDATES
+from ..ownership.claim_arbitration import ClaimArbitration
+from ..state.component import Component, State
+from ..state.lease import SELF
+from ..state.replica_sets import NOBODY, ReplicaSet
+
+
+def first_allocator(slot: Address, nodes: list[NodeIdentity]) -> NodeIdentity:
+    """Return the node that gets a slot which has no record yet. Two nodes get one each of two neighbouring slots.
+
+    Of two nodes that know each other, at most one gets the slot, whichever other nodes they know.
+    """
+    neighbours = (slot >> 1).to_bytes(8, "big")
+    ranked = sorted([(blake2b(neighbours + node, digest_size=8).digest(), node) for node in nodes])
+    return ranked[-1 if slot & 1 else 0][1]
+
+
+class PrefixHalves(Component):
+    """Assigns the slots without a record. The rule ignores how a pool is written, since partners may differ in that."""
+
+    def __init__(
+        self,
+        state: State,
+        partners: Partners,
+        waits: Waits,
+        arbitration: ClaimArbitration,
+        unclaimed: UnclaimedBlocks,
+        publisher: Publisher,
+    ) -> None:
+        super().__init__(state)
+        self._partners = partners
+        self._waits = waits
+        self._arbitration = arbitration
+        self._unclaimed = unclaimed
+        self._publisher = publisher
+
+    def pass_on(self, replicas: ReplicaSet, now: float) -> None:
+        """Give the partner its half of a block in which this node is about to allocate."""
+        index = replicas.index
+        if index <= LOW_HALF or not any(self._is_halved(scope) for scope in self._leases.plan.scopes_in(index)):
+            return
+        others = [peer.address for peer in self._pair_partners() if self._may_have_taken(peer, replicas, now)]
+        for slot in self._unrecorded(index, SELF) if others else ():
+            node = first_allocator(slot, [self._context.address, *others])
+            if node != self._context.address:
+                if node not in replicas.members:  # it is down, and its addresses must wait like a lost member's
+                    self._replica_sets.join(replicas, node)
+                self._publisher.transfer(slot, node, now)
+
+    def take(self, scope: ScopeNumber, now: float) -> None:
+        """Take this node's half of one more block of a scope, of those that only its silent partner may claim."""
+        if len(self._peers) != 1 or not self._is_halved(scope):
+            return
+        partner = next(iter(self._peers))
+        if not halves_prefix_blocks(partner):
+            return
+        pair, plan = [self._context.address, partner.address], self._leases.plan
+        for index in self._table.free.sample(self._context.rng, MAX_CANDIDATES, plan.blocks_of(scope)):
+            if not self._arbitration.is_blocked_by(partner, index, now):
+                continue
+            self._unclaimed.open_with(partner, self._context.pool.first_address(index), now)
+            unassigned = self._unrecorded(index, NOBODY) if self._leases.has_block(index) else []
+            half = [slot for slot in unassigned if first_allocator(slot, pair) == self._context.address]
+            for slot in half:
+                self._publisher.publish(slot, REASSIGN, now, SELF)
+            if any(plan.is_dynamic(slot) for slot in half):
+                self._demand.full.discard(scope)
+                self._replica_sets.to_review[index] = None
+                return
+
+    def _is_halved(self, scope: ScopeNumber) -> bool:
+        plan, context = self._leases.plan, self._context
+        if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
+            return False
+        return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS
+
+    def _pair_partners(self) -> list[Peer]:
+        """Return the partners that may count this node as their only peer: one may have retired the others unheard."""
+        partners = list(self._peers.partners.values())
+        return partners if len(partners) == 1 or all(peer.is_unreachable for peer in partners) else []
+
+    def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether a partner may use its half, also one of an older release, which may be upgraded unheard."""
+        if self._partners.is_stopped(peer) or now >= self._waits.for_share(peer, replicas.index).ends_at:
+            return False
+        return peer.address in replicas.members or peer.is_unreachable or peer.is_down
+
+    def _unrecorded(self, index: BlockIndex, allocator: NodeIdentity) -> list[Address]:
+        leases = self._leases
+        unbound = leases.unbound_at(index, allocator)
+        return [slot for slot in unbound if not leases.generation(slot) and leases.plan.reservation(slot) is None]
