@@ -387,6 +387,36 @@ def test_encodings(tmp_path: Path, name: str, encoding: str) -> None:
     assert run(tmp_path, text.replace("\n", "\r\n").encode(encoding)).text == run(tmp_path, text).text
 
 
+FIREWALL_LAN = tags(interfaces=tags(lan=tags(enable=1, ipaddr="10.0.0.254", subnet=24)))
+KEA_OFF = tags(
+    general=tags(enabled=0, interfaces="lan"),
+    subnets=tags(subnet4=tags(subnet="10.0.0.0/24", pools="10.0.0.70-10.0.0.70")),
+)
+DNSMASQ_OFF = tags(enable=0, dhcp_ranges=tags(interface="lan", start_addr="10.0.0.70", end_addr="10.0.0.70"))
+SCOPE_OFF = ends(70, 70) + tags(ScopeId="10.0.0.0", SubnetMask="255.255.255.0", State="Inactive")
+SWITCHED_OFF = {
+    "dhcpd": tags(pfsense=FIREWALL_LAN + tags(dhcpd=tags(lan=span(70, 70)))),
+    "kea": tags(opnsense=FIREWALL_LAN + tags(OPNsense=tags(Kea=tags(dhcp4=KEA_OFF)))),
+    "dnsmasq": tags(opnsense=FIREWALL_LAN + tags(dnsmasq=DNSMASQ_OFF)),
+    "windows": tags(DHCPServer=tags(IPv4=tags(Scopes=tags(Scope=SCOPE_OFF)))),
+    "routeros": "/ip pool add name=p ranges=10.0.0.70\n/ip dhcp-server network add address=10.0.0.0/24\n"
+    "/ip dhcp-server add address-pool=p disabled=yes interface=ether2 name=s\n",
+}
+
+
+@pytest.mark.parametrize("name", SWITCHED_OFF)
+def test_an_export_from_after_the_switch_off_is_imported_with_a_warning(tmp_path: Path, name: str) -> None:
+    result = run(tmp_path, SWITCHED_OFF[name])
+    assert last_byte(result.offered_options()) == 70
+    assert "or with which address:\n#   switched off, but imported" in result.text
+    assert "left out" not in result.text
+
+
+def test_a_routeros_script_may_join_constants(tmp_path: Path) -> None:
+    script = SWITCHED_OFF["routeros"].replace("10.0.0.70", '($first . "-" . $net."71")')
+    assert last_byte(run(tmp_path, f':local net "10.0.0."\n:local first ($net . "71")\n{script}').offer(Probe())) == 71
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path: Path, name: str) -> None:
@@ -405,7 +435,8 @@ def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path:
         (f"<pfsense>\n<password>{SECRET}</pfsense>", "old:2: the XML is damaged"),
         ("Our notes\non the\nhost and its\nname; to be\ncontinued\n", "unknown format"),
         ("<network/>", "root <network>"),
-        ("<opnsense/>", "OPNsense has no enabled DHCPv4 server"),
+        ("<opnsense/>", "OPNsense has no DHCPv4 server"),
+        (b"\xef\xa8\x91\x73\x08\0\0\0", "backup of RouterOS; run /export"),
         ("---- BEGIN config.xml ----\nabcd\n", "encrypted"),
         (f'/ip pool\nadd name="{SECRET}\n', "old:2: a quote is not closed"),
         (f"Columns: ADDRESS, MAC-ADDRESS\n0 10.0.0.1 {LAPTOP}\n", "print terse"),
@@ -417,7 +448,7 @@ def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path:
         (f"config user local\n set passwd {SECRET}\nend\n", "unknown format"),
     ],
 )
-def test_refusals_name_the_cause(tmp_path: Path, text: str, message: str) -> None:
+def test_refusals_name_the_cause(tmp_path: Path, text: str | bytes, message: str) -> None:
     with pytest.raises(ImportFailed, match=message) as refusal:
         run(tmp_path, text)
     assert SECRET not in str(refusal.value)

@@ -125,6 +125,17 @@ def test_what_is_expected_is_no_difference(compare: Compare) -> None:
     assert (found["devices"], changed(found), found["untested_subnets"]) == (8, [], [])
 
 
+@pytest.mark.parametrize(("acknowledged", "expected"), [(b"printer", []), (b"plotter", [("host-name", [1])])])
+def test_a_name_that_only_the_ack_has_is_compared_there(compare: Compare, acknowledged: bytes, expected: Any) -> None:
+    Path("ddhcp.toml").write_text(
+        f'{CONFIGURATION}\n[[reservation]]\nmac = "02:00:00:00:00:01"\nhostname = "printer"\n'
+    )
+    asks = {55: bytes((1, 3, 12))}
+    offer = exchange(1, "10.1.0.150", sends=asks)
+    ack = exchange(1, "10.1.0.150", kind=c.REQUEST, sends=asks, gets={12: acknowledged})
+    assert changed(compare(offer + ack)) == expected
+
+
 def test_equal_differences_are_grouped_and_the_worst_come_first(compare: Compare) -> None:
     packets = [x for n in range(12) for x in exchange(n, f"10.1.0.{100 + n}", gets={6: b"\x09\x09\x09\x09"})]
     packets += exchange(20, "10.1.0.150", gets={51: (3000).to_bytes(4)}, sends={12: b"\x1b[2J"})

@@ -102,6 +102,13 @@ def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
     assert first.run("cat /etc/ddhcp/lan.toml").stdout == edited
     assert switch.lease(new_clients(1))
 
+    for converted in ("/etc/ddhcp/lan.toml", "/var/lib/misc/trial.toml"):
+        first.write(converted, edited)
+        first.run(f"ddhcp-import -o {converted} /var/lib/misc/dnsmasq.leases")
+    imported = sorted(files(first))
+    assert first.run(f"{INIT} /etc/ddhcp/lan.toml --yes", status=2).stderr.count("an earlier import") == 2
+    assert sorted(files(first)) == imported
+
     first.run(STOP)
     assert first.json(f"{INIT} /etc/ddhcp/lan.toml")["import"]["active_leases"] == 2
     assert '"2h"' in first.run("ddhcpctl config show").stdout

@@ -19,6 +19,7 @@ _BYTE_ORDER_MARKS = (
 )  # fmt: skip
 _HIDDEN_OR_BACKUP = re.compile(r"\..*|.*~|#.*#")
 _DECOMPRESSORS = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
+_ROUTEROS_BACKUPS = (b"\x88\xac\xa1\xb1", b"\xef\xa8\x91\x72", b"\xef\xa8\x91\x73")  # plain, with RC4, with AES
 
 
 def decode(data: bytes, name: str) -> str:
@@ -26,6 +27,8 @@ def decode(data: bytes, name: str) -> str:
     for magic, program in _DECOMPRESSORS.items():
         if data.startswith(magic):
             raise ImportFailed(f"{name} is compressed; unpack it first with {program}")
+    if data.startswith(_ROUTEROS_BACKUPS):
+        raise ImportFailed(f"{name} is a binary backup of RouterOS; run /export file=router there, and pass router.rsc")
     encoding = next((encoding for mark, encoding in _BYTE_ORDER_MARKS if data.startswith(mark)), "")
     if not encoding and b"\0" in data:
         encoding = "utf-16-le" if not any(data[1:40:2]) else "utf-16-be" if not any(data[:40:2]) else ""

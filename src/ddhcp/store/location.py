@@ -68,6 +68,16 @@ def leased_span(path: Path) -> tuple[int, ...]:
     return tuple(each for each in span if isinstance(each, int) and each >= 0)
 
 
+def is_only_imported(path: Path) -> bool:
+    """Return whether a store exists on which no daemon has run since ``ddhcp-import`` wrote it."""
+    try:
+        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
+            has_run = db.execute("select 1 from node union all select 1 from replica_set").fetchone()
+    except sqlite3.Error:
+        return False
+    return not has_run and bool(leased_span(path)) and not is_in_use(path)
+
+
 def service_store(name: str) -> Path:
     """Return the store of the unit ``ddhcp@name``."""
     return SYSTEM_STORES / name / "leases.sqlite"

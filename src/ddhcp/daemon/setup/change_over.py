@@ -12,12 +12,14 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
+from itertools import count
 from pathlib import Path
 
 from ...console.errors import StartError
 from ...ctl.daemon_client import Object
 from ...settings import load, schema
 from ...settings.listen_address import parse_listen
+from ...store.location import is_only_imported, other_stores
 from ..api.findings import FAILING
 from ..api.health import counted, listed
 from ..http.acceptor import Acceptor
@@ -42,6 +44,7 @@ class ChangeOver:
         self._files = OldFiles(options, instance)
         self._interfaces: list[Interface] = []
         self._stopped: list[Unit] = []
+        self._set_aside: dict[Path, Path] = {}  # where the stores of an earlier ddhcp-import have gone
         self._has_asked_to_stop = False
         self._is_old_server_off = False
         self.result: Object = {}
@@ -53,7 +56,8 @@ class ChangeOver:
             if getattr(self._options, name):
                 flag = f"--{name.replace('_', '-')}"
                 raise StartError(f"{flag} does not go with --from; change the setting afterwards: ddhcpctl config edit")
-        if any(directory.glob("*")) or self._instance.unfinished.exists():
+        has_data = any(directory.glob("*")) and not is_only_imported(self._instance.store)
+        if has_data or self._instance.unfinished.exists():
             raise StartError(
                 f"this server has been set up before; to go on with its data, leave out --from. To start over, stop "
                 f"the server and remove {self._instance.file('*')} and {directory}"
@@ -65,6 +69,8 @@ class ChangeOver:
     def undone_on_failure(self) -> Iterator[None]:
         """Restore the instance's files and the old server if the body raises, or a signal ends the command."""
         before = {path: path.read_bytes() for path in self._own_files()}
+        if is_only_imported(self._instance.store):
+            self._put_aside(self._instance.store.parent)
         for number in _INTERRUPTS:
             if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
                 signal.signal(number, signal.default_int_handler)
@@ -75,6 +81,10 @@ class ChangeOver:
                 signal.signal(number, signal.SIG_IGN)
             self._undo(before)
             raise
+
+    def _put_aside(self, path: Path) -> None:
+        names = (Path(f"{path}.old{number or ''}") for number in count())
+        self._set_aside[path] = path.rename(next(each for each in names if not each.exists()))
 
     def _own_files(self) -> list[Path]:
         return [each for each in self._instance.config.parent.glob(self._instance.file("*").name) if each.is_file()]
@@ -98,6 +108,8 @@ class ChangeOver:
 
     def _restore_files(self, before: dict[Path, bytes]) -> None:
         self._files.discard_leases()
+        for path, aside in self._set_aside.items():
+            aside.rename(path)
         for path in self._own_files():
             if path not in before:
                 path.unlink()
@@ -121,6 +133,7 @@ class ChangeOver:
         self._interfaces = [link.interface for link in links]
         self._name_remote_subnets()
         self._import_leases(instance.config)
+        self._supersede_earlier_import()
         earlier = find_predecessor(instance, links)
         if earlier.daemon is not None or earlier.store not in (None, instance.store):  # a takeover cannot be undone
             raise StartError(f"an earlier ddhcp has leases in {earlier.store or 'memory'}; stop it, and remove them")
@@ -128,6 +141,15 @@ class ChangeOver:
         for path in filter(Path.exists, (instance.config, instance.file("tsig"))):
             write_file(path, path.read_bytes())  # for the service's group, which may be new
         instance.check()
+
+    def _supersede_earlier_import(self) -> None:
+        interface = load(self._instance.config)[schema.SERVER_INTERFACE]
+        for store in filter(is_only_imported, other_stores(self._instance.store, interface)):
+            self._put_aside(store)
+        for path, aside in self._set_aside.items():
+            if not self._instance.store.exists():
+                raise StartError(f"ddhcp-import has put leases into {path}, but these files have none; add their file")
+            self._dialogue.say(f"The leases of an earlier import are now in {aside}, which you can remove.")
 
     def _client_links(self) -> list[Link]:
         settings = load(self._instance.config)
@@ -145,7 +167,8 @@ class ChangeOver:
     def _name_remote_subnets(self) -> None:
         """The old server may have had an interface in them, which neither its files nor a capture reveal as missing."""
         own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
-        subnets = map(IPv4Network, self.result["subnets"])
+        reported = {line for step in self.result["next_steps"] for line in step["lines"]}
+        subnets = [IPv4Network(each) for each in self.result["subnets"] if each not in reported]
         if remote := [str(each) for each in subnets if not any(address in each for address in own)]:
             self._dialogue.warn(
                 f"this machine has no address in {listed(remote)}. Clients there need a relay agent, or a shared "

@@ -14,6 +14,7 @@ from ..report import Severity
 from .record import Record
 
 SWITCHED_OFF = "left out, as it is switched off"
+_REVIVED = "switched off, but imported as the file serves nothing else; remove what ddhcp should not serve"
 STAYS_IPV6 = "DHCPv6 and router advertisements are not imported; leave them on in the old server, or see ipv6.md"
 DYNAMIC_DNS = "dynamic DNS updates are not imported; set them up in [ddns], see names.md"
 _HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
@@ -21,15 +22,27 @@ _HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
 
 @dataclass(frozen=True)
 class Context:
-    """The import that an appliance's file is read into. ``host_network`` is this machine, not the appliance."""
+    """The import that an appliance's file is read into. ``host_network`` is this machine, not the appliance.
+
+    ``revives``: the file has no enabled server, so those that are switched off are read.
+    """
 
     model: ImportModel
     host_network: HostNetwork
     now: float
+    revives: bool = False
 
     def note(self, record: Record, what: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
         """Add a note at the line of a record."""
         self.model.note(record.location, what, cause, severity)
+
+    def takes_switched_off(self, record: Record, what: object) -> bool:
+        """Report a server or subnet that is switched off, and return whether to import it nevertheless."""
+        if self.revives:
+            self.note(record, what, _REVIVED, Severity.SERVICE)
+        else:
+            self.note(record, what, SWITCHED_OFF, Severity.OPERATION)
+        return self.revives
 
     @contextlib.contextmanager
     def reporting(self, record: Record, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:

@@ -12,7 +12,7 @@ from ..model import Host, Pool, Range, Subnet
 from ..options import DNS_SERVERS, ROUTERS
 from ..report import Severity
 from ..rules import BROADCAST, Rule, restrict
-from .context import DYNAMIC_DNS, SWITCHED_OFF, Context
+from .context import DYNAMIC_DNS, Context
 from .dhcpd_options import DhcpdOptions, dhcpd_string
 from .firewall import Backend, Firewall, is_set
 from .record import Record
@@ -45,12 +45,9 @@ class DhcpdSection:
     def read(self) -> None:
         """Read the section."""
         context, common, subnets = self._context, self._options.of_server(), dict[Subnet, Record]()
-        for record in self._interfaces:
-            if is_set(record, "enable"):
-                with context.reporting(record, f"DHCP on {record.name}", Severity.SERVICE):
-                    subnets[self._subnet(record, common)] = record
-            elif record.text("range/from") or record.entries("staticmap"):
-                context.note(record, f"DHCP on {record.name}", SWITCHED_OFF, Severity.OPERATION)
+        for record in filter(self._is_wanted, self._interfaces):
+            with context.reporting(record, f"DHCP on {record.name}", Severity.SERVICE):
+                subnets[self._subnet(record, common)] = record
         for subnet, record in subnets.items():
             for each in record.entries("staticmap"):
                 with context.reporting(each, f"staticmap {each.text('mac')} {each.text('ipaddr')}", Severity.SERVICE):
@@ -63,6 +60,12 @@ class DhcpdSection:
                 self._note_rest(each)
         context.model.subnets += subnets
         context.model.hosts += self._homes
+
+    def _is_wanted(self, record: Record) -> bool:
+        if is_set(record, "enable"):
+            return True
+        has_settings = bool(record.text("range/from") or record.entries("staticmap"))
+        return has_settings and self._context.takes_switched_off(record, f"DHCP on {record.name}")
 
     def _subnet(self, record: Record, common: list[Rule]) -> Subnet:
         if not self._firewall.can_serve(record.name):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from ..model import ImportFailed
 from ..report import Location, Severity, printable
 from . import config_xml, routeros_leases, windows, xml_syntax
@@ -37,7 +39,11 @@ class Appliance:
         server, read = _BY_ROOT[root.name]
         self._claim(server, name)
         from_lease_files = dict(model.leases)  # newer than the leases in a backup
+        notes = dict(model.notes)
         read(root, self._context)
+        if not model.subnets:  # as in an export from after the old server was switched off
+            model.notes, model.hosts = notes, []
+            read(root, replace(self._context, revives=True))
         model.leases |= from_lease_files
 
     def read_routeros(self, text: str, name: str) -> None:
@@ -62,8 +68,9 @@ class Appliance:
         if not self._server:
             return
         if self._server == _ROUTEROS:
+            self._export.finish()
             RouterOs(self._context, self._export).read()
         model.advise = self._context.advise
         if not model.subnets and all(note.severity is not Severity.SERVICE for note in model.notes):
-            cause = f"{self._server} has no enabled DHCPv4 server in this file; pass one from when it served clients"
+            cause = f"{self._server} has no DHCPv4 server in this file; pass the whole configuration of the server"
             model.note(Location(self._file), "", cause, Severity.SERVICE)

@@ -11,7 +11,7 @@ from ..host_network import HostNetwork
 from ..model import ImportModel, SubnetIndex
 from ..options import is_address
 from ..report import Severity
-from .context import STAYS_IPV6, SWITCHED_OFF, Context
+from .context import STAYS_IPV6, Context
 from .firewall import Firewall, is_set
 from .record import Record
 
@@ -69,11 +69,11 @@ class OpnsenseDnsmasq:
         section, name = self._section, self._interface_of(record)
         listening = set(section.items("interface") or self._firewall.interfaces) & set(self._firewall.interfaces)
         listening -= set(section.items("dhcp/no_interface"))
-        if not is_set(section, "enable") or (name and name not in listening):
-            self._context.note(record, f"dnsmasq's range on {name or 'any'}", SWITCHED_OFF, Severity.OPERATION)
-            return False
+        is_off = not is_set(section, "enable") or (name and name not in listening)
         if ":" in record.text("start_addr"):
             self._context.note(record, f"DHCPv6 on {name or 'any'}", STAYS_IPV6, Severity.OPERATION)
+            return False
+        if is_off and not self._context.takes_switched_off(record, f"dnsmasq's range on {name or 'any'}"):
             return False
         self._served.add(name)
         return True

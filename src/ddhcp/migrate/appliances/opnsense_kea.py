@@ -10,7 +10,7 @@ from ..model import Host, Pool, Subnet
 from ..options import DOMAIN_NAME, RAW, code_of, encode, encode_typed, kind_of, option_rule
 from ..report import Severity
 from ..rules import NEXT_SERVER, AlwaysSend, Rule, restrict
-from .context import DYNAMIC_DNS, SWITCHED_OFF, Context
+from .context import DYNAMIC_DNS, Context
 from .firewall import Firewall
 from .record import Record
 from .values import address_range, comparison, fixed_lease, hexadecimal, mac_address, number, option_rules
@@ -34,9 +34,8 @@ class OpnsenseKea:
     def read(self) -> None:
         """Read the section."""
         context, section, general = self._context, self._section, self._general
-        if not general.is_on("enabled"):
-            if section.entries("subnets/subnet4"):
-                context.note(section, "Kea", SWITCHED_OFF, Severity.OPERATION)
+        has_subnets = bool(section.entries("subnets/subnet4"))
+        if not general.is_on("enabled") and not (has_subnets and context.takes_switched_off(section, "Kea")):
             return
         if general.is_on("manual_config"):
             cause = "Kea is configured by hand; import the firewall's /usr/local/etc/kea/kea-dhcp4.conf"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections import defaultdict
+from dataclasses import replace
 from ipaddress import IPv4Interface
 
 from ..model import PROGRESS_LINES, Range
@@ -38,6 +39,7 @@ class Export:
         self.entries: dict[str, list[Record]] = defaultdict(list)
         self.settings = {menu: Record(menu, Location("")) for menu in (DNS, NTP)}
         self._named: dict[tuple[str, str], Record] = {}
+        self._switched_off: list[Record] = []  # servers
         self._bridges: dict[str, str] = {}  # by port
 
     def read(self, text: str, name: str) -> None:
@@ -48,6 +50,13 @@ class Export:
             if count % PROGRESS_LINES == 0:
                 self._context.model.progress(f"{name}: line {command.properties.location.line}")
             self._command(command)
+
+    def finish(self) -> None:
+        """Report the servers that are switched off, and take them if there is no other."""
+        context = replace(self._context, revives=not self.entries[SERVERS])
+        for each in self._switched_off:
+            if context.takes_switched_off(each, f"/{SERVERS} {each.text('name')}"):
+                self.entries[SERVERS].append(each)
 
     def _command(self, command: Command) -> None:
         menu, record = command.menu, command.properties
@@ -76,7 +85,11 @@ class Export:
         menu, record = command.menu, command.properties
         what = f"/{menu} {record.text('name') or record.text('address')}"
         is_off_by_default = menu == SERVERS and self.version is not None and self.version < _FIRST_ENABLING_SERVERS
-        if record.is_on("disabled") or (is_off_by_default and not record.has("disabled")):
+        is_off = record.is_on("disabled") or (is_off_by_default and not record.has("disabled"))
+        if is_off and menu == SERVERS:
+            self._switched_off.append(record)
+            return
+        if is_off:
             if menu != _ADDRESSES:
                 self._context.note(record, what, SWITCHED_OFF, Severity.OPERATION)
             return

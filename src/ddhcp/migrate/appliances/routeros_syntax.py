@@ -12,8 +12,11 @@ from ..report import Location
 from .record import Record
 
 _STRING = r'"(?:\\.|[^"\\])*+"'
+_OPERAND = rf"(?:{_STRING}|\$\w++)"
+_JOINED = rf"\( *+{_OPERAND}(?: *+\. *+{_OPERAND})*+ *+\)"  # as in ($first . "-" . $last)
 _TOKEN = re.compile(
-    rf'(?P<blank>[^\S\n]+|\\[ \t]*\n|\#[^\n]*)|(?P<end>[\n;{{}}])|(?:{_STRING}|\\[ \t]*\n\s*|\\.?|[^\s;{{}}"\\])++|"',
+    r"(?P<blank>[^\S\n]+|\\[ \t]*\n|\#[^\n]*)|(?P<end>[\n;{}])"
+    rf'|(?:{_STRING}|{_JOINED}|\\[ \t]*\n\s*|\\.?|[^\s;{{}}"\\])++|"',
     re.DOTALL,
 )
 _CONTINUATION = re.compile(r"(\\\\)|\\[ \t]*\n\s*")
@@ -96,7 +99,8 @@ def _unquoted(word: str, variables: dict[bytes, bytes]) -> bytes:
             return _ESCAPES.get(found[2], found[2])
         return variables.get(found[3], found[0]) if found[3] else b""
 
-    return _SPECIAL.sub(replace, word.encode())
+    parts = re.findall(_OPERAND, word) if re.fullmatch(_JOINED, word) else [word]
+    return b"".join(_SPECIAL.sub(replace, each.encode()) for each in parts)
 
 
 def octets(value: str) -> bytes:

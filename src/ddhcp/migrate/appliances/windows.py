@@ -61,8 +61,7 @@ class _Server:
         context = self._context
         for scope in self._server.entries("Scopes/Scope"):
             what = f"scope {scope.text('ScopeId')}"
-            if scope.text("State").lower() == "inactive":
-                context.note(scope, what, SWITCHED_OFF, Severity.OPERATION)
+            if scope.text("State").lower() == "inactive" and not context.takes_switched_off(scope, what):
                 continue
             with context.reporting(scope, what, Severity.SERVICE):
                 context.model.subnets.append(self._subnet(scope))

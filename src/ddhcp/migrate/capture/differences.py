@@ -64,6 +64,8 @@ def differences(exchange: Exchange, outcome: Outcome, background: Background) ->
             yield Difference(STARTS_OVER, address, address, outcome.reason)
         yield from _times(old, new, background)
     was, now = _options(old, request, background), _options(new, request, background)
+    if old.message_type == c.OFFER and c.OPT_HOSTNAME not in was:  # dnsmasq names a host only in its DHCPACK
+        now.pop(c.OPT_HOSTNAME, None)
     is_own_by_default = not new.siaddr and old.siaddr in (exchange.server, old.server_identifier)
     if old.siaddr != new.siaddr and (c.OPT_BOOT_FILE in was or not is_own_by_default):
         yield Difference(NEXT_SERVER, _address(old.siaddr), _address(new.siaddr))
