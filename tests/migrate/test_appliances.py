@@ -414,7 +414,9 @@ def test_an_export_from_after_the_switch_off_is_imported_with_a_warning(tmp_path
 
 def test_a_routeros_script_may_join_constants(tmp_path: Path) -> None:
     script = SWITCHED_OFF["routeros"].replace("10.0.0.70", '($first . "-" . $net."71")')
-    assert last_byte(run(tmp_path, f':local net "10.0.0."\n:local first ($net . "71")\n{script}').offer(Probe())) == 71
+    assert (
+        last_byte(run(tmp_path, f':local net "10.0.0."\n:local first ($net . "71")\n{script}').offered_options()) == 71
+    )
 
 
 @pytest.mark.slow

@@ -77,6 +77,8 @@ class Result:
             yield f"\nTo switch over, pass these files and {self.output} to: ddhcp init --from"
             yield "Or by hand, stop the old DHCP service, then import its leases:"
             yield f"  ddhcp-import -o {self.output} {' '.join(files)}"
+        elif self.is_converted:
+            yield f"\nTo switch over, pass the old server's files and {self.output} to: ddhcp init --from"
 
     def _subnets6(self) -> list[str]:
         policy = self.config.policy

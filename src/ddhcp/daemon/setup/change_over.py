@@ -98,6 +98,7 @@ class ChangeOver:
             if self._is_old_server_off:
                 if SYSTEMD.is_dir():
                     run("systemctl", "disable", instance.unit)
+                    steps.callback(run, "systemctl", "reset-failed", instance.unit)
                 instance.stop(instance.store, has_unit=SYSTEMD.is_dir())
         if running := [each.name for each in self._stopped if each.is_active]:
             self._dialogue.say(f"The set-up is undone, and {' and '.join(running)} was started again.")

@@ -41,7 +41,7 @@ def read(root: Record, context: Context) -> None:
         is_kea = firewall.backend is Backend.PFSENSE_KEA
         lease_files = ["dhcp4.leases in /var/lib/kea or /var/db/kea" if is_kea else _ISC_LEASES]
     _note_other_services(context, root)
-    step = "Switch off DHCPv4 under Services on the firewall. Then copy its current leases here, and import them:"
+    step = "Switch off DHCPv4 under Services on the firewall. Then copy its current leases here:"
     model.next_steps[step] = lease_files
 
 

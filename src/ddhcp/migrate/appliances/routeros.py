@@ -96,7 +96,7 @@ class RouterOs:
                 context.note(network.record, network.addresses, cause, Severity.OPERATION)
         model.subnets += self._subnets
         model.derive = scopes.derive
-        step = "An export has no dynamic leases. At the switch, run this on the router, and import leases.txt:"
+        step = "An export has no dynamic leases. At the switch, run this on the router, and copy leases.txt here:"
         model.next_steps[step] = ["/ip dhcp-server lease print terse file=leases", "/ip dhcp-server disable [find]"]
 
     # --- servers ---

@@ -42,7 +42,7 @@ def read(root: Record, context: Context) -> None:
         cause = "DHCPv6 is not imported, and stops with the old service; see ipv6.md"
         context.note(each, each.text("Prefix") or "DHCPv6 options", cause, Severity.SERVICE)
     context.note(server, "", f"Windows registers clients in DNS by default; {DYNAMIC_DNS}", Severity.OPERATION)
-    step = "At the switch, run this on the old server, stop its failover partner too, and import the new export:"
+    step = "At the switch, run this on the old server, stop its failover partner too, and copy the export here:"
     model.next_steps[step] = [
         "Export-DhcpServer -Leases -Force -File C:\\dhcp.xml",
         "Stop-Service DHCPServer",
