@@ -8,8 +8,9 @@ import pytest
 from ddhcp.core import events as e
 from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
+from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.membership import discovery
-from ddhcp.core.policy import PrefixPool
+from ddhcp.core.policy import PrefixPool, Profile
 from ddhcp.swarm.constants import CAN_HALVE
 from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
 
@@ -129,6 +130,24 @@ def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_t
     lan.declare_down(1, at=0)
     lan.run_for(lan.nodes[0].config.lead_time_s + 120)
     assert router.boot()[0].startswith(f"2001:db8:{site}:")
+
+
+def test_the_blocks_of_former_prefixes_are_given_up():
+    lan = FollowingLan(2, followed6=(replace(FOLLOWED, prefix_pools=(WHOLE,), profile=Profile(lease_time_s=120)),))
+    router = lan.client()
+    router.boot()
+    former = [slot_of(lease.address, lease.length) for each in router.ias for lease in each.leases]
+    lan.set_prefixes({NEW: FOREVER})
+    assert len(router.rebind()) == len(former) == 2
+    lan.run_for(5500)
+    assert not [
+        slot
+        for node in lan.nodes
+        for slot in former
+        if node._components.leases.has_block(node.config.pool.index_of(slot))
+    ]
+    lan.set_prefixes({OLD: FOREVER})
+    assert len(distinct(fill(lan, None))) == 15
 
 
 def test_an_address_of_length_60_gives_its_64_and_leaves_the_rest_to_routers():

@@ -65,13 +65,21 @@ class AddressBalancer(Component):
             # In a mesh the owner holds all free addresses, so that it can release the block.
             # Two members can each take the other for the owner, so addresses move to the senior one only.
             is_owner = block is not None and block.is_claimed_by(peer.address)
-            collects = is_owner and not peer.partner_address and self._replica_sets.precedes(replicas, peer.address)
+            is_standby = bool(peer.partner_address) and not self._is_obsolete(index, peer)
+            collects = is_owner and not is_standby and self._replica_sets.precedes(replicas, peer.address)
             # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
-            served = self._context.ever_served if peer.partner_address else self._context.served_addresses
+            served = self._context.ever_served if is_standby else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
                 here, there = address in served or self._stands_by_for(peer, address), peer.serves(address)
                 if there > here or (collects and there == here):
                     self._publisher.transfer(address, peer.address, now)
+
+    def _is_obsolete(self, index: BlockIndex, peer: Peer) -> bool:
+        """Return whether an empty block of slots is in neither partner's pools. Each change of prefix leaves some."""
+        first = self._context.pool.first_address(index)
+        if first < FIRST_SLOT or not self._leases.is_unused(index):
+            return False
+        return not self._leases.plan.scopes_in(index) and not peer.knows(first)
 
     def _stands_by_for(self, peer: Peer, address: Address) -> bool:
         """Return whether this node keeps what a partner has passed to it, in case the router's address moves here."""
