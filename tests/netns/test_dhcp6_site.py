@@ -161,7 +161,7 @@ def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_d
     assert "internal-error" not in nodes[1].read_log()
 
 
-@pytest.mark.parametrize("site", [2], indirect=True)
+@pytest.mark.parametrize("site", [3], indirect=True)
 def test_a_registered_address_is_listed_also_after_a_restart_and_stays_in_the_history(
     site: Site, tmp_path: Path
 ) -> None:
@@ -175,7 +175,7 @@ def test_a_registered_address_is_listed_also_after_a_restart_and_stays_in_the_hi
     arguments = ("-F", str(file), "-t", "2", "--store", str(tmp_path / "leases.sqlite"))
     node = site.mesh.start(0, *arguments)
 
-    def register(valid_s: int) -> bool:
+    def register(valid_s: int, own: str = own) -> bool:
         value = IPv6Address(own).packed + valid_s.to_bytes(4, "big") * 2
         options = {c.OPT_CLIENT_ID: b"\0\2phone-1", c.OPT_IA_ADDRESS: value, c.OPT_CLIENT_FQDN: b"\1\5phone"}
         with site.udp(1, own, c.CLIENT_PORT) as sock:
@@ -199,6 +199,13 @@ def test_a_registered_address_is_listed_also_after_a_restart_and_stays_in_the_hi
     wait(lambda: register(0), "the reply")
     assert rows() == []
     wait(lambda: "phone" in ctl(node, "history", own), "the history")
+
+    site.run(0, "echo 0 > /proc/sys/net/ipv6/conf/lan0/accept_ra")
+    site.run(1, f"ip address add {LOCAL[9]}/64 dev lan0 nodad")
+    assert not register(600, str(LOCAL[9]))
+    site.plug(ROUTER)
+    advertise(site, {LOCAL: 200})
+    wait(lambda: register(600, str(LOCAL[9])), "the reply in a prefix to which the server has no route")
     assert "internal-error" not in node.read_log()
 
 

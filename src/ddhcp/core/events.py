@@ -209,7 +209,8 @@ class Dhcp6Received:
     """A UDP payload has arrived on port 547 of client interface ``link``, from ``source`` (128 bits) and ``port``.
 
     ``mac``: the source of its frame, b"" if unknown. ``waited_s``: how long it was queued. ``astray``: those of a
-    relayed message's source and link-addresses that fail the reverse path check.
+    relayed message's source and link-addresses that fail the reverse path check. ``is_advertised``: the message
+    is a registration, and a router advertises the prefix of ``source`` on that link.
     """
 
     link: str
@@ -220,6 +221,7 @@ class Dhcp6Received:
     mac: bytes
     waited_s: float
     astray: tuple[int, ...]
+    is_advertised: bool
 
     def __init__(
         self,
@@ -231,6 +233,7 @@ class Dhcp6Received:
         mac: bytes = b"",
         waited_s: float = 0.0,
         astray: tuple[int, ...] = (),
+        is_advertised: bool = False,
     ) -> None:
         self.link = link
         self.data = data
@@ -240,6 +243,7 @@ class Dhcp6Received:
         self.mac = mac
         self.waited_s = waited_s
         self.astray = astray
+        self.is_advertised = is_advertised
 
 
 @dataclass(slots=True, frozen=True)

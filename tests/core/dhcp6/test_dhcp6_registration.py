@@ -6,10 +6,11 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.clients.dhcp6.registrations import STATIC_S
-from ddhcp.core.policy import Limits, Policy, Profile, Subnet6
+from ddhcp.core.ipv6.prefix import Range6
+from ddhcp.core.policy import Limits, Policy, Profile, Reservation, Subnet6
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
-from support.dhcp6 import SUBNET, Lan6, address, prefix
+from support.dhcp6 import NA, SUBNET, Lan6, address, prefix
 
 OWN = "2001:db8:1:0:a:b:c:d"
 ASKING = {c.OPT_ORO: c.OPT_ADDR_REG_ENABLE.to_bytes(2, "big")}
@@ -74,6 +75,29 @@ def test_a_machine_keeps_its_latest_registrations_and_pages_list_each_once():
     assert listed(lan, limit=2).keys() == {*held, *made[-5:]}
     lan.feed(0, e.EndLease(lan.nodes[0].inspect.slots.find(prefix(made[-1]))[0]))
     assert made[-1] not in listed(lan)
+
+
+ONE_ADDRESS = replace(SUBNET, ranges=(Range6(address(OWN), address(OWN)),))
+
+
+@pytest.mark.parametrize("is_range_new", [False, True])
+def test_a_registered_address_is_not_offered_until_its_registration_ends(is_range_new):
+    lan = Lan6(1, policy=Policy(subnets6=(SUBNET if is_range_new else ONE_ADDRESS,)))
+    assert lan.client().register(OWN, 100)
+    if is_range_new:
+        lan.edit(0, subnets6=(ONE_ADDRESS,))
+    lan.run_for(20)
+    assert not lan.client(kinds=[NA]).boot()
+    lan.run_for(100)
+    assert lan.client(kinds=[NA]).boot() == [OWN]
+
+
+def test_a_registration_does_not_keep_a_host_from_its_reservation():
+    lan = Lan6(1, policy=Policy(subnets6=(ONE_ADDRESS,)))
+    host = lan.client(kinds=[NA])
+    assert lan.client().register(OWN, 100)
+    lan.edit(0, reservations=(Reservation((host.mac,), address6=address(OWN)),))
+    assert host.boot() == [OWN]
 
 
 def test_an_empty_value_turns_registration_off():

@@ -41,6 +41,7 @@ class AddressSpace(Component):
         self._ownership = ownership
         self.held: dict[Address, None] = {}
         self._withheld: set[Address] = set()
+        self._registered: set[Address] = set()  # excluded for no other reason
         self._prepared: _Prepared | None = None
 
     def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> None:
@@ -59,7 +60,19 @@ class AddressSpace(Component):
 
     def exclude(self, address: Address) -> None:
         """Exclude the address of a server or router from allocation."""
+        self._registered.discard(address)
         self._leases.reserve(address)
+
+    def set_registered(self, slot: Address, is_registered: bool) -> None:
+        """Exclude a dynamic address while a host has registered it. No host can block a reservation in this way."""
+        if is_registered and self._leases.plan.is_dynamic(slot):
+            if not self._leases.is_reserved(slot):
+                self._registered.add(slot)
+                self._leases.reserve(slot)
+        elif slot in self._registered:
+            self._registered.remove(slot)
+            self._leases.unreserve(slot)
+            self._context.internal_events.append(AddressesFree())
 
     def withhold(self, slots: set[Address]) -> None:
         """Exclude these slots from allocation, in place of those of the previous call."""
@@ -75,9 +88,10 @@ class AddressSpace(Component):
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""
         if event.held:
-            if not self._leases.is_reserved(event.address) and len(self.held) < MAX_ON_HOLD:
+            is_excluded = self._leases.is_reserved(event.address) and event.address not in self._registered
+            if not is_excluded and len(self.held) < MAX_ON_HOLD:
                 self.held[event.address] = None
-                self._leases.reserve(event.address)
+                self.exclude(event.address)
         elif event.address in self.held:
             del self.held[event.address]
             self._leases.unreserve(event.address)

@@ -32,7 +32,7 @@ _SO_ATTACH_FILTER: Final = 26
 _SOL_PACKET: Final = 263
 _PACKET_IGNORE_OUTGOING: Final = 23
 _ETH_P_ALL: Final = 3
-_ETH_P_IPV6: Final = 0x86DD
+ETH_P_IPV6: Final = 0x86DD
 NEXT_HEADER_AT: Final = 6  # in the IPv6 header
 PAYLOAD_AT: Final = 40
 
@@ -43,7 +43,7 @@ def open_tap(
     size: int,
     *,
     sees_outgoing: bool,
-    protocol: int = _ETH_P_IPV6,
+    protocol: int = ETH_P_IPV6,
     unless_source_at: int = 0,
 ) -> socket.socket:
     """Open a socket for the first ``size`` bytes of the IP packets on an interface that pass all ``tests``.

@@ -14,6 +14,7 @@ from typing import Final
 from ....dhcp6 import constants as c
 from ....dhcp6 import is_link_local
 from ....primitives.identifiers import Address
+from ...bindings.address_space import AddressSpace
 from ...ipv6.binding import ia_chaddr, ia_identity
 from ...ipv6.holder import around
 from ...ipv6.prefix import ANY_LINK, BITS
@@ -33,14 +34,20 @@ STATIC_S: Final = 86400  # in place of an infinite lifetime; hosts refresh such 
 class Registrations(Component):
     """The registered addresses, each in the form of a lease."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, address_space: AddressSpace) -> None:
         super().__init__(state)
+        self._address_space = address_space
         self.by_slot: OrderedDict[Address, StoredLease] = OrderedDict()  # the least recently refreshed first
         self._of_device: dict[bytes, dict[Address, None]] = {}  # likewise
         self._devices: dict[Address, bytes] = {}
         self._ends: Timers[Address] = Timers()
         self._in_order: list[Address] | None = None
         self._changes: list[StoredLease] = []
+
+    def refresh(self) -> None:
+        """Keep the registered addresses out of changed ranges."""
+        for slot in self.by_slot:
+            self._address_space.set_registered(slot, True)
 
     def refusal(self, transaction: Transaction) -> str:
         """Return why the address in a message is not registered, or "" (RFC 9686 4.2.1)."""
@@ -53,9 +60,9 @@ class Registrations(Component):
         return "leased" if lease is not None and lease.state in HELD else ""
 
     def _is_on_link(self, transaction: Transaction, address: int) -> bool:
-        """Return whether an address is in a subnet of its link, or in a prefix that a server or relay has there."""
+        """Return whether an address is in a subnet of its link, or in a prefix of a router, server or relay there."""
         client, subnets = transaction.client, self._context.config.policy.subnets6
-        if any(address in subnets[number].network for number in client.subnets):
+        if transaction.event.is_advertised or any(address in subnets[number].network for number in client.subnets):
             return True
         own = [around(each, ANY_LINK.length) for each, _ in client.link.addresses]
         relay = transaction.request.link_address
@@ -108,6 +115,7 @@ class Registrations(Component):
         slots = self._of_device.setdefault(device, {})
         self.by_slot[row.address], self._devices[row.address], slots[row.address] = row, device, None
         self._ends.set(row.address, row.expires_at)
+        self._address_space.set_registered(row.address, True)
         self._in_order = None
         if 0 < self._context.config.policy.limits.identities_per_mac < len(slots):
             self.end(next(iter(slots)), now)
@@ -129,6 +137,7 @@ class Registrations(Component):
         """End a registration. Returns False if there is none."""
         row = self._remove(slot)
         if row is not None:
+            self._address_space.set_registered(slot, False)
             ended = StoredLease(slot, row.identity, row.chaddr, "expired", min(now, row.expires_at), ipv6=row.binding6)
             self._context.log(logging.INFO, "dhcp6-registration-ended", **self._note(ended))
         return row is not None

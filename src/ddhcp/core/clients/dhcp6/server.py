@@ -46,9 +46,17 @@ class Server6(Component):
     """The DHCPv6 server of a node."""
 
     def __init__(
-        self, state: State, load_balancer: LoadBalancer, links: Links6, policies: Policies6, replies: Replies6,
-        associations: Associations, former_prefixes: FormerPrefixes, prefixes: LinkPrefixes,
-    ) -> None:  # fmt: skip
+        self,
+        state: State,
+        load_balancer: LoadBalancer,
+        links: Links6,
+        policies: Policies6,
+        replies: Replies6,
+        associations: Associations,
+        former_prefixes: FormerPrefixes,
+        prefixes: LinkPrefixes,
+        registrations: Registrations,
+    ) -> None:
         super().__init__(state)
         self._load_balancer = load_balancer
         self.links = links
@@ -59,7 +67,7 @@ class Server6(Component):
         self._transactions = associations.transactions
         self.former_prefixes = former_prefixes
         self._other_servers = OtherServers(state, load_balancer)
-        self.registrations = Registrations(state)
+        self.registrations = registrations
         self._schedule = Schedule(
             lambda: True, self._transactions, associations.forwarded_grants, former_prefixes, self.registrations
         )
@@ -69,6 +77,7 @@ class Server6(Component):
         """Apply a changed configuration, address plan, link or lease time. Open messages are left to be repeated."""
         self.links.refresh()
         self._policies.refresh()
+        self.registrations.refresh()
         limits = self._context.config.policy.limits
         self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)  # the pipeline has the total
         self._query_rate = RateLimiter(limits.discover_per_s, limits.discover_burst, INFORMS_PER_S, INFORM_BURST)

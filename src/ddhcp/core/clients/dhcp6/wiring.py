@@ -22,6 +22,7 @@ from .holders import Holders
 from .link_prefixes import LinkPrefixes
 from .links import Links6
 from .pool_choice import PoolChoice
+from .registrations import Registrations
 from .replies import Replies6
 from .server import Server6
 from .transactions import Transactions
@@ -42,4 +43,7 @@ def make_server(
         ForwardedGrants(state, granting), Holders(state), prefixes,
     )  # fmt: skip
     links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
-    return Server6(state, load_balancer, links, policies, replies, associations, former_prefixes, prefixes)
+    registrations = Registrations(state, address_space)
+    return Server6(
+        state, load_balancer, links, policies, replies, associations, former_prefixes, prefixes, registrations
+    )

@@ -18,6 +18,7 @@ from ...runtime.exception_guard import Callback
 from ..client_link import BATCH
 from ..interfaces import Interface
 from ..taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
+from .advertised_prefixes import AdvertisedPrefixes
 from .raw_sender import HOP_LIMIT, RawSender, checksum
 
 SOLICITATIONS: Final = 3  # RFC 4861 10, as the interval
@@ -60,6 +61,7 @@ class AdvertisementWatch:
         self._log = log
         self._watch = watch
         self._unwatch = unwatch
+        self.prefixes = AdvertisedPrefixes()
         self.fault = ""
         self.due_at = now
         self._solicited = 0
@@ -117,6 +119,7 @@ class AdvertisementWatch:
                 message = receive()
             except OSError:
                 return
+            self.prefixes.learn(message[_OPTIONS_AT:], now)
             if message and message[_FLAGS_AT] & _MANAGED_OR_OTHER:
                 self._on_advertised(now)
                 return

@@ -16,7 +16,7 @@ from ....core import events as e
 from ....core.effects import SendDhcp6
 from ....core.policy import Policy
 from ....dhcp6 import is_link_local
-from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
+from ....dhcp6.constants import ADDR_REG_INFORM, ADDR_REG_REPLY, RELAY_FORWARD, SERVER_PORT
 from ....dhcp6.summary import link_addresses
 from ...logs.event_log import EventLog
 from ...runtime.exception_guard import Callback
@@ -27,15 +27,17 @@ from ..interfaces import Interface, get_interface
 from ..ipv6 import diagnose_link_local
 from ..link_states import UP, LinkStates, interface_fault
 from ..routes import ReversePathCheck
+from ..taps import ETH_P_IPV6
 from .advertisements import AdvertisementWatch
 from .backlog import Backlog
 from .frame_sources import FrameSources
 from .lifetimes import Ends, address_ends
-from .raw_sender import RawSender
+from .raw_sender import RawSender, ipv6_packet
 from .server_socket import ServerSocket, describe_error
 from .subnets import subnets_on
 
 _RELAYED: Final = bytes((RELAY_FORWARD,))
+_REGISTRATION: Final = bytes((ADDR_REG_INFORM,))
 _NO_PREFIX: Final = (
     "this server has no preferred address in a /64 there, which the subnet ::/64 could follow; check the router's "
     "prefix, and that this server takes an address from it"
@@ -141,6 +143,8 @@ class Links6:
         port = self._sockets.get(effect.link)
         if port is None:
             return
+        if effect.payload[0] == ADDR_REG_REPLY and _send_as_frame(port, effect):
+            return
         if self._is_routed(port.interface) and not is_link_local(effect.address):
             source = port.source_for(effect.address)
             if source is not None:
@@ -151,8 +155,7 @@ class Links6:
     def _send_routed(self, effect: SendDhcp6, source: bytes) -> None:
         if self._routed is None:
             self._routed = RawSender()
-        datagram = _UDP_HEADER.pack(SERVER_PORT, effect.port, _UDP_HEADER.size + len(effect.payload)) + effect.payload
-        self._routed.send(source, effect.address.to_bytes(16, "big"), socket.IPPROTO_UDP, datagram)
+        self._routed.send(source, effect.address.to_bytes(16, "big"), socket.IPPROTO_UDP, _datagram(effect))
 
     def _is_routed(self, interface: Interface) -> bool:
         """Whether replies may leave by another interface. The macvlan device of a virtual address has no routes."""
@@ -179,6 +182,8 @@ class Links6:
         for event in intake.take(now):
             if event.data[:1] == _RELAYED:
                 event.astray = self._astray(event, now)
+            elif event.data[:1] == _REGISTRATION and event.link in self._watches:
+                event.is_advertised = self._watches[event.link].prefixes.contain(event.source, now)
             feed(event, now)
 
     def _astray(self, event: e.Dhcp6Received, now: float) -> tuple[int, ...]:
@@ -302,6 +307,20 @@ class Links6:
 
     def _unwatch(self, descriptor: int) -> None:
         self._selector.unregister(descriptor)
+
+
+def _datagram(effect: SendDhcp6) -> bytes:
+    return _UDP_HEADER.pack(SERVER_PORT, effect.port, _UDP_HEADER.size + len(effect.payload)) + effect.payload
+
+
+def _send_as_frame(port: ServerSocket, effect: SendDhcp6) -> bool:
+    """Answer a host at its MAC address, as no route may lead to its prefix. Returns False if that is not possible."""
+    source, destination = port.interface.link_local, effect.address.to_bytes(16, "big")
+    if source is None or port.frames is None or not (mac := port.frames.mac_of(destination)):
+        return False
+    packet = ipv6_packet(source, destination, socket.IPPROTO_UDP, _datagram(effect))
+    port.frames.socket.sendto(packet, (port.interface.name, ETH_P_IPV6, 0, 0, mac))
+    return True
 
 
 def _has_address(interface: Interface) -> bool:
