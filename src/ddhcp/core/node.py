@@ -130,7 +130,7 @@ class Node:
                 components.detector.answer_retired(event.data, Address(event.source))
                 components.strangers.on_beacon(event, now)
                 if not event.data.startswith(NOTICE):
-                    components.absences.on_sign_of_partner(now)
+                    components.absences.on_beacon(now)
             components.absences.review(now)
         elif components.first_contact.admits_client(now):
             self._on_client_message(event, now)

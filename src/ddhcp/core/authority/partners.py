@@ -222,8 +222,9 @@ class Partners(Component):
         return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else -math.inf
 
     def _last_sign_at(self, peer: Peer) -> float:
-        """Return when a partner can last have run without this node's noticing its silence."""
-        return max(peer.last_sign_at, min(self._context.started_at, peer.silent_since))
+        """Return when a partner last showed that it serves alone, or could have while this node was off."""
+        shown_at = peer.last_sign_at if peer.takeover_rank == AFTER_RETIREMENT else peer.alone_at
+        return max(shown_at, min(self._context.started_at, peer.silent_since))
 
     def has_told_rank(self, peer: Peer, now: float) -> bool:
         """Return whether a partner's beacons show what it has done in this node's absence."""
@@ -267,7 +268,7 @@ class Partners(Component):
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
         """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
-        if not self._note_clients(peer, rank or TOGETHER, flags, now):
+        if not self._note_service(peer, rank or TOGETHER, flags, now):
             return False
         if not peer.has_beacon(self._context.config.heartbeat_s, now):
             peer.beacons_since, peer.deaf_since = now, math.inf
@@ -284,17 +285,21 @@ class Partners(Component):
 
     def on_beacon_copy(self, peer: Peer, rank: int, flags: int, now: float) -> None:
         """Handle a beacon on the server link, which works in one direction only if the partner is unreachable."""
-        if peer.partner_address and peer.is_unreachable and self._note_clients(peer, rank, flags, now):
+        if peer.partner_address and peer.is_unreachable and self._note_service(peer, rank, flags, now):
             self._note_takeover(peer, rank, flags, now)
 
     def on_retired_by(self, peer: Peer, now: float) -> None:
         """Handle the news that this node was retired, which is the last that an unreachable partner tells it."""
         self.on_beacon_copy(peer, AFTER_RETIREMENT, HEARS_NO_CLIENT if peer.idle_since < math.inf else 0, now)
 
-    def _note_clients(self, peer: Peer, rank: int, flags: int, now: float) -> bool:
-        """Record whether a partner has had clients. Returns False if it has missed their broadcasts."""
+    def _note_service(self, peer: Peer, rank: int, flags: int, now: float) -> bool:
+        """Record what a beacon says of a partner's service. Returns False if it has missed the clients' broadcasts."""
         peer.idle_since = min(peer.idle_since, now) if flags & HEARS_NO_CLIENT else math.inf
-        if flags & HEARS_NO_CLIENT and rank == peer.takeover_rank == AFTER_DECLARATION:  # it has leased nothing
+        if rank < AFTER_DECLARATION:  # it was reverted, and knows this node again
+            self._set_takeover_rank(peer, min(peer.takeover_rank, WITH_NEW_LEASES))
+        elif not flags & HEARS_NO_CLIENT:
+            peer.alone_at = now
+        elif rank == peer.takeover_rank == AFTER_DECLARATION:  # it has leased nothing
             self._set_takeover_rank(peer, TOGETHER)
         return peer.idle_since >= self._context.absence.broadcast_heard_at
 

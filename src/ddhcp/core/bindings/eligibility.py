@@ -193,6 +193,8 @@ class Eligibility(Component):
         if holder.state is OFFERED:
             if is_renewal(occasion) and client.owns(leases.last_client(address)):
                 return None  # the last client still uses the address, so its RELEASE was forged
+            if not is_own and occasion in CLAIMS_A_LEASE and self._standing.has_forgotten(now):
+                return Refusal.UNKNOWN_CLIENT  # its lease may be one of those that this node has forgotten
             if is_own and occasion is not OFFER and self._probes.is_awaited(address):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
         if holder.state is KEPT and leases.is_reserved(address):

@@ -45,6 +45,7 @@ class Absences(Component):
         self._supervisor = supervisor
         self._noted_at = self._empty_until = -math.inf
         self._introduced_at = self._review_at = math.inf
+        self._was_called = False  # by a partner's beacon, so this node is in no mesh
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process, and the end of a wait. Called before every event."""
@@ -97,15 +98,16 @@ class Absences(Component):
             self.on_unknown_partner(now)
         self.on_absence(Cause.START, now, absent_s)
 
-    def on_sign_of_partner(self, now: float) -> None:
-        """Handle a named peer or a stranger's beacon. Beside an empty store, both are evidence of a loss."""
-        if not self._peers and (now < self._empty_until or self._standing.has_forgotten(now)):
+    def on_beacon(self, now: float) -> None:
+        """Handle a beacon, which only a partner sends. Beside an empty store, it is evidence of a loss."""
+        if self._standing.has_forgotten(now) or (now < self._empty_until and not self._peers.partners):
+            self._was_called = True
             self.on_unknown_partner(now)
 
     def on_peers_named(self, now: float) -> None:
         """Wait once for the peers that the configuration names, if the store is empty."""
-        if not self._standing.has_forgotten(now):
-            self.on_sign_of_partner(now)
+        if now < self._empty_until and not self._peers and not self._standing.has_forgotten(now):
+            self.on_unknown_partner(now)
 
     def on_unknown_partner(self, now: float) -> None:
         """Begin or prolong the wait for a partner that this node does not know."""
@@ -126,7 +128,7 @@ class Absences(Component):
         if self._peers and self._introduced_at == math.inf:
             self._introduced_at = self._review_at = now + INTRODUCTION_S
         is_introduced = now >= self._introduced_at
-        is_in_mesh = is_introduced and not self._peers.partners and not self._ownership.is_learning
+        is_in_mesh = is_introduced and not (self._peers.partners or self._was_called or self._ownership.is_learning)
         has_partner = any(self._channels.has_compared(peer, self._context.started_at) for peer in partners)
         # Blocks that this node has claimed without its partner are compared only once the rival claims are known.
         if is_in_mesh or (has_partner and (is_introduced or not self._table.ours)):

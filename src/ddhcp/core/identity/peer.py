@@ -67,6 +67,7 @@ class Peer:
     ``known_terms``: the longest lease time of each subnet when it last replicated.
     ``deaf_since``, ``idle_since``: since when its beacons say that it hears neither this node, nor any client.
     ``takeover_rank``: the highest rank that it has told while it did not hear this node, last at ``takeover_told_at``.
+    ``alone_at``: its last beacon which said that it serves clients, and has declared this node down.
     ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
     ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
     ``plans``: this node's and its address plan digests at the last comparison.
@@ -120,6 +121,7 @@ class Peer:
     deaf_since: float = math.inf
     takeover_rank: int = 0
     takeover_told_at: float = -math.inf
+    alone_at: float = -math.inf
     idle_since: float = math.inf
     silent_since: float = math.inf
     sequence: int = 0
