@@ -46,7 +46,8 @@ TABLE = [
     (clone(2, NAME), client(2, OTHER_NAME), r.OTHER_IDENTIFIER),
     (client(1), client(3), r.SAME_RESERVATION),
     (client(1), client(2), r.UNRELATED),
-    (client(1), client(2, USUAL), r.UNRELATED),
+    (client(1), client(2, USUAL), r.SAME_RESERVATION),
+    (client(4), client(2, b"\1" + mac(4)), r.UNRELATED),
     (clone(2, NAME), client(1, NAME), r.UNRELATED),
     (client(1, NAME, **INFINIBAND), client(2, OTHER_NAME, **INFINIBAND), r.UNRELATED),
 ]
@@ -103,7 +104,35 @@ def test_containers_get_other_addresses_while_their_host_uses_the_reserved_one()
         assert segment.lease(1, o61=name) == address
     segment.answers_for = {}.get
     segment.pass_time(15)
+    assert segment.lease(1, o61=NAME) == guests[NAME], "the host may only be asleep"
     assert segment.lease(1, o61=b"\0another system") == RESERVED
+
+
+@pytest.mark.parametrize("field", ["ciaddr", "o50", None], ids=["renews", "reboots", "starts anew"])
+def test_a_device_keeps_its_reserved_address_behind_an_extender_and_back(field):
+    segment = Segment(Policy(reservations=(HOST,)))
+    assert segment.lease(1, o61=USUAL) == RESERVED
+    for number in (2, 4, 1):
+        segment.pass_time(15)
+        if field is None:
+            assert segment.lease(number, o61=USUAL) == RESERVED
+        else:
+            segment.answers_for = {RESERVED: mac(number)}.get
+            assert segment.ask(request(number, o61=USUAL, **{field: RESERVED})).kind == c.ACK
+
+
+@pytest.mark.parametrize("ignores", [False, True], ids=["the host answers", "identifiers are ignored"])
+def test_a_clone_of_a_reserved_host_gets_another_address(ignores):
+    segment = Segment(Policy(reservations=(HOST,), ignore_client_id=ignores))
+    assert segment.lease(1, o61=USUAL) == RESERVED
+    segment.answers_for = ({} if ignores else {RESERVED: mac(1)}).get
+    segment.pass_time(15)
+    assert segment.ask(request(2, o61=USUAL, o50=RESERVED)).kind == c.NAK
+    address = segment.lease(2, o61=USUAL)
+    for number, own in ((2, address), (1, RESERVED)):
+        segment.pass_time(15)
+        assert segment.ask(request(number, o61=USUAL, ciaddr=own)).address == own
+    assert address != RESERVED
 
 
 @pytest.mark.parametrize(("responder", "is_offered"), [(mac(9), True), (mac(8), False)], ids=["repeater", "squatter"])

@@ -11,7 +11,7 @@ from ..identity.peer import Peer
 from ..ipv6.binding import Binding6
 from ..policy import Reservation
 from ..state.lease import Lease
-from ..state.relation import Relation, relation
+from ..state.relation import Relation, may_be_clone, relation
 
 _MAC_SIZE: Final = 6
 
@@ -78,6 +78,11 @@ class Applicant:
     def answers_as(self, mac: bytes, address: Address) -> bool:
         """Return whether a probe of ``address`` that ``mac`` has answered can have found this client itself."""
         return self.chaddr[: len(mac)] == mac
+
+    def may_be_clone_of(self, lease: Lease) -> bool:
+        """Return whether only a probe can tell this client from the reserved host that holds ``lease``."""
+        host = self.reservation
+        return self.peer is None and host is not None and may_be_clone(lease, self.key, self.chaddr, host)
 
     def is_found_using(self, lease: Lease) -> bool:
         """Return whether an address is withheld only because this client has answered a probe."""

@@ -9,6 +9,7 @@ import enum
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from ...dhcp import keys
 from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.standing import Standing
@@ -203,7 +204,9 @@ class Eligibility(Component):
         if is_own and found.has_same_hardware:
             return None
         if self._is_same_host(client, holder):
-            return self._check_guest(client, holder, occasion, now) if found is OTHER_IDENTIFIER else None
+            if found is OTHER_IDENTIFIER:
+                return self._check_guest(client, holder, occasion, now)
+            return self._probe_refusal(client, address, now) if client.may_be_clone_of(holder) else None
         if client.peer is not None:
             # The REQUEST that follows a lookup is matched by hardware address alone.
             return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
@@ -216,6 +219,9 @@ class Eligibility(Component):
         """Tell a reserved host's next system from its containers, which ask while the host uses the address."""
         if holder.state is not LEASED or occasion not in (OFFER, REBOOTING):
             return None
+        # The host names itself by its MAC address, and may sleep. A client that has had a lease beside it is a guest.
+        if not keys.distinct_client_id(holder.identity) and self._has_other_lease(client, holder.address):
+            return Refusal.IN_USE
         responder = self._probes.responder(holder.address, now)
         if responder is None and (
             self._probes.can_probe_scope(client.scope) or self._probes.can_ping_scope(client.scope)

@@ -7,7 +7,7 @@ from typing import Final
 from ...dhcp import keys
 from ..policy import Reservation
 from ..pool import FIRST_SLOT
-from .lease import ASSIGNED, Lease
+from .lease import ASSIGNED, LEASED, Lease
 
 
 class Relation:
@@ -67,6 +67,13 @@ def is_listed(lease: Lease, reservation: Reservation) -> bool:
     if lease.address < FIRST_SLOT:
         return reservation.lists(lease.identity, lease.chaddr)
     return lease.binding6.duid in reservation.duids or lease.binding6.mac in reservation.hardware_addresses
+
+
+def may_be_clone(lease: Lease, key: bytes, chaddr: bytes, reservation: Reservation) -> bool:
+    """Return whether only its identifier connects a client with a reserved host that leases on other hardware."""
+    sent = keys.client_id(key)
+    is_alike = bool(sent) and sent == keys.client_id(lease.identity) and lease.chaddr != chaddr
+    return is_alike and lease.state is LEASED and not reservation.lists(b"", chaddr)
 
 
 def has_hardware(lease: Lease, chaddr: bytes) -> bool:

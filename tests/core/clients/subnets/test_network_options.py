@@ -106,8 +106,8 @@ def test_each_default_option_reports_its_origin():
     (view,) = segment.node.client_networks()
     assert (view.interface, view.network) == ("client0", "10.0.0.0/24")
     assert view.options[15].because == ""
-    assert view.options[3].because == "default: this node, which forwards packets"
-    assert view.options[6].because == "default: this node, which has a name server"
+    assert view.options[3].because == "default: this server, which forwards packets"
+    assert view.options[6].because == "default: this server, which has a name server"
 
 
 def test_a_default_route_in_option_121_also_sets_option_3():

@@ -151,7 +151,8 @@ class ConflictDetector(Component):
         """Return whether a lease that was found for a client cannot be in use by another machine."""
         if lease.state not in HELD or exchange.relation_to(lease) is SAME_CLIENT:
             return True
-        return self._leases.is_reservation_holder(lease, exchange.key, exchange.chaddr)
+        is_same_host = self._leases.is_reservation_holder(lease, exchange.key, exchange.chaddr)
+        return is_same_host and not exchange.may_be_clone_of(lease)
 
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
         """Probe a lease that may be another machine's, then call ``then``. Returns whether to wait for that.

@@ -109,7 +109,8 @@ class PolicyResolver(Component):
         policy, plan = self._policy, self._leases.plan
         self._plan = plan
         self.subnets.configure()
-        self._hosts = ReservationIndex(policy.hosts, plan.network_at) if policy.reservations else None
+        hosts = ReservationIndex(policy.hosts, plan.network_at, ignore_client_id=policy.ignore_client_id)
+        self._hosts = hosts if policy.reservations else None
         self._has_one_network = policy.serves_prefix and len(plan.subnet_scopes()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.ipv4_scopes == 1
 
