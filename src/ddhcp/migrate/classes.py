@@ -124,9 +124,7 @@ class Classes:
         if condition in self._labels:
             return self._labels[condition]
         if is_negation(condition):
-            opposite = negate(condition)
-            is_list = isinstance(opposite, Compound) and opposite not in self._labels
-            return f"not ({self._label(opposite)})" if is_list else f"not {self._label(opposite)}"
+            return f"not {self._label(negate(condition))}"
         if isinstance(condition, Compound):
             return f" {condition.operator} ".join(map(self._label, condition.parts[:_MAX_NAME]))
         text = condition.value.decode("latin-1")
@@ -136,8 +134,7 @@ class Classes:
         return f"{name} {condition.value.hex(':')}".strip()
 
     def _unique(self, label: str) -> str:
-        short = label if len(label) <= _MAX_NAME else f"{label[: _MAX_NAME - 3]}..."
-        base = name = printable(short).strip() or "class"
+        base = name = printable(label)[:_MAX_NAME].strip() or "class"
         number = 1
         while name in self._taken:
             number += 1

@@ -121,6 +121,9 @@ class DhcpdSection:
     def _admission(self, record: Record, subnet: Subnet) -> Condition:
         allowed = [mac_prefix(each) for each in record.items("mac_allow")]
         not_denied = negate(any_of(map(mac_prefix, record.items("mac_deny"))))
+        for key in filter(record.items, ("mac_allow", "mac_deny")):
+            members = any_of(map(mac_prefix, record.items(key)))
+            self._context.model.class_names.setdefault(members, f"{record.name} {key}")
         listed = all_of(any_of(allowed) if allowed else ALWAYS, not_denied)
         mode = record.text("denyunknown")
         if mode == "disabled" or not is_set(record, "denyunknown"):
