@@ -18,7 +18,6 @@ from ddhcp.control_protocol.client_search import matcher
 from ddhcp.control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from ddhcp.core import effects as f
 from ddhcp.core.events import ClientLink6Up, DhcpReceived
-from ddhcp.core.ipv6.binding import ia_chaddr, ia_identity
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Reservation
 from ddhcp.core.pool import FIRST_SLOT
@@ -28,6 +27,7 @@ from ddhcp.daemon.http.routes import ENDPOINTS, PREFIX
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c4
+from ddhcp.dhcp.keys import ia_chaddr, ia_identity
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.store.history import HistoryQuery

@@ -19,7 +19,7 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.ipv6.binding import Binding6, ia_chaddr, ia_identity
+from ddhcp.core.ipv6.binding import Binding6
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Subnet6
@@ -31,6 +31,7 @@ from ddhcp.daemon.links.dhcp6.raw_sender import ipv6_packet
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL, RouteTable
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.dhcp.keys import ia_chaddr, ia_identity
 from ddhcp.dhcp6 import Message, Relay
 from ddhcp.testbed import kernel
 from ddhcp.testbed.mesh import Mesh

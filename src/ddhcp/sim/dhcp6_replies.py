@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from .. import dhcp6
-from ..core.ipv6.binding import ia_chaddr, ia_identity
 from ..dhcp import Message
 from ..dhcp import constants as c
+from ..dhcp.keys import ia_chaddr, ia_identity
 from ..dhcp6 import constants as c6
 from ..primitives.identifiers import Address
 from .addresses import leasable

@@ -6,11 +6,12 @@ from itertools import pairwise
 
 import pytest
 
-from ddhcp.core.ipv6.binding import MAX_PORT_ID, Binding6, ia_identity, read_binding
+from ddhcp.core.ipv6.binding import MAX_PORT_ID, Binding6, read_binding
 from ddhcp.core.ipv6.prefix import Prefix, address_text
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Reservation, Subnet6
 from ddhcp.core.records import StoredLease
+from ddhcp.dhcp.keys import ia_identity
 from support.dhcp6 import SUBNET, address, addresses, prefix
 
 

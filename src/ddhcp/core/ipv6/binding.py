@@ -11,8 +11,6 @@ from typing import Final
 
 from ...dhcp import keys, suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
-from ...dhcp.keys import ia_chaddr as ia_chaddr
-from ...dhcp.keys import ia_identity as ia_identity
 from ...primitives.octets import OCTETS
 from ..pool import FIRST_SLOT
 from .prefix import BITS, lease_text

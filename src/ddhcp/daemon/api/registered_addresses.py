@@ -20,9 +20,10 @@ from typing import Any, Final
 
 from ...core import Node
 from ...core.events import RestoreRegistrations
-from ...core.ipv6.binding import ia_chaddr, read_binding
+from ...core.ipv6.binding import read_binding
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
+from ...dhcp.keys import ia_chaddr
 from ...primitives.identifiers import Address
 from ..runtime.deferred import Deferred
 from ..runtime.files import read_text, replace_text

@@ -6,10 +6,11 @@ from collections import Counter
 
 from ...core import NodeConfig
 from ...core.definitions.slot_plan import SlotPlan
-from ...core.ipv6.binding import Binding6, ia_chaddr, ia_identity
+from ...core.ipv6.binding import Binding6
 from ...core.ipv6.prefix import Prefix
 from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
+from ...dhcp.keys import ia_chaddr, ia_identity
 from ...dhcp6.constants import OPT_IA_NA, OPT_IA_PD
 from ...primitives.identifiers import Address
 from ..model import ADDRESS_BITS, ImportModel, Lease6

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
+from ....dhcp.keys import ia_chaddr
 from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
-from ...ipv6.binding import Binding6, ia_chaddr
+from ...ipv6.binding import Binding6
 from ...state.component import Component, State
 from ...state.lease import LEASED
 from ...state.relation import relation

@@ -11,11 +11,11 @@ from collections import OrderedDict
 from collections.abc import Iterable
 from typing import Final
 
+from ....dhcp.keys import ia_chaddr, ia_identity
 from ....dhcp6 import constants as c
 from ....dhcp6 import is_link_local
 from ....primitives.identifiers import Address
 from ...bindings.address_space import AddressSpace
-from ...ipv6.binding import ia_chaddr, ia_identity
 from ...ipv6.holder import around
 from ...ipv6.prefix import ANY_LINK, BITS
 from ...ipv6.slots import slot_of

@@ -8,11 +8,12 @@ from typing import Final
 
 from ....dhcp import DecodeError
 from ....dhcp import constants as c4
+from ....dhcp.keys import ia_identity
 from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
 from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
-from ...ipv6.binding import MAX_PORT_ID, Binding6, ia_identity
+from ...ipv6.binding import MAX_PORT_ID, Binding6
 from ...ipv6.prefix import address_text
 from ...ipv6.slots import slot_of
 from ...policy import Subnet6

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 
+from ....dhcp.keys import ia_chaddr, ia_identity
 from ....dhcp6 import Ia, IaLease, Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
-from ...ipv6.binding import NOWHERE, ia_chaddr, ia_identity
+from ...ipv6.binding import NOWHERE
 from .client_policy import GLOBAL, Client
 from .sender import Sender
 
