@@ -186,7 +186,8 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
     _sync,
     _subnets,
     lambda s, k: identity.Roster(
-        tuple(identity.RosterEntry(s.pick(NODES), s.pick(NODES), s.below(4), s.edge(4)) for _ in range(s.below(4)))
+        tuple(identity.RosterEntry(s.pick(NODES), s.pick(NODES), s.below(4), s.edge(4)) for _ in range(s.below(4))),
+        tuple(identity.RosterBeacon(s.pick(NODES), s.below(6), s.below(4)) for _ in range(s.below(2))),
     ),
     lambda s, k: identity.CloneCheck(s.pick(NODES), _incarnation(s), k.incarnation, s.edge(4), s.pick(NODES), s.flag()),
     lambda s, k: swarm.Hello(False, ALL_CAPABILITIES, _incarnation(s), "fuzz", is_leaving=True, resigns=s.flag()),
