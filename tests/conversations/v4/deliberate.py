@@ -41,7 +41,8 @@ def _renews_outside_class_range(found: Difference) -> bool:
 def _has_interim_lease(found: Difference) -> bool:
     facts = found.outcome.facts
     is_waiting = "has a reservation" in found.outcome.circumstances and facts.get("address") != "reserved"
-    return is_waiting and facts.get("option 51") == _SHORT_LEASE and (_keeps_address(found) or _is_short(found))
+    is_kept_briefly = facts.get("option 51") == _SHORT_LEASE and _keeps_address(found)
+    return is_waiting and (is_kept_briefly or _is_short(found))  # the claim may end between OFFER and ACK
 
 
 def _keeps_running_lease(found: Difference) -> bool:

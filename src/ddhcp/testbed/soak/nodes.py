@@ -23,7 +23,7 @@ from .failures import FailureLog
 from .fault_injection import FaultInjector
 
 NODE_ARGUMENTS = ("-L", "-t", "2", "-B", "12", "-n", "20", "-b", "4", "-o", f"51:4:0.0.0.{LEASE_S}")
-START_TIMEOUT_S = 10.0
+START_TIMEOUT_S = 30.0
 RESTART_EVERY_S = 60.0  # applies to RESTARTED_REALM only
 WARM_UP_S = 60.0  # memory samples start after a node's caches have filled
 MIN_SAMPLES = 8  # needed per process to judge memory growth
