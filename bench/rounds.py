@@ -34,6 +34,11 @@ class Job:
     key: str
     module: str
     arguments: tuple[str, ...]
+    later_arguments: tuple[str, ...] = ()  # added once a round has counted
+
+    def repeated(self) -> Job:
+        """Return the job for the rounds after the first that counts."""
+        return Job(self.key, self.module, (*self.arguments, *self.later_arguments))
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +71,9 @@ def rows(names: Sequence[str] = NAMES, *, is_tiny: bool = False) -> list[Row]:
 
     def row(name: str, *programs: str) -> Row:
         sizes = _TINY if is_tiny else ()
-        return Row(name, tuple(Job(f"{name} {x}", "bench.throughput", (name, x, *sizes)) for x in programs))
+        return Row(
+            name, tuple(Job(f"{name} {x}", "bench.throughput", (name, x, *sizes), ("--repeat",)) for x in programs)
+        )
 
     scenarios = [SCENARIOS[name] for name in names if name in SCENARIOS]
     return [

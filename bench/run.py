@@ -76,7 +76,8 @@ def measure(
     while due := list(filter(is_due, wanted)):
         row = min(due, key=lambda each: (each.counted(results) >= each.needed, each.tried(results)))
         began, number = time.monotonic(), row.tried(results)
-        for job in row.jobs[:: -1 if number % 2 else 1]:
+        jobs = [job.repeated() if row.counted(results) else job for job in row.jobs]
+        for job in jobs[:: -1 if number % 2 else 1]:
             try:
                 result = run(job, max(0.0, min(JOB_LIMIT_S, ends_at - time.monotonic())))
             except JobError as error:

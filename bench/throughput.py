@@ -22,7 +22,7 @@ from bench.loadgen import CLIENT_PORT
 from bench.network import LAN_END
 from bench.packet_socket import BatchLink
 from bench.relay import RelayLink
-from bench.scenarios import DNSMASQ, PROGRAM_TITLES, SCENARIOS, Scenario
+from bench.scenarios import DNSMASQ, KEA, KEA_SYNCED, PROGRAM_TITLES, SCENARIOS, Scenario
 from bench.statistics import quantile_ms
 from ddhcp.testbed import kernel
 
@@ -70,10 +70,13 @@ def _at_once(clients: Crowd, arriving: range) -> dict[str, float | int | None]:
     return {**outcome.summary(), "slowest_ms": quantile_ms(outcome.bound_ns, 1.0)}
 
 
-def measure(scenario: Scenario, program: str, count: int = CLIENTS, phase_s: float = PHASE_S) -> dict[str, Any]:
+def measure(
+    scenario: Scenario, program: str, count: int = CLIENTS, phase_s: float = PHASE_S, *, is_repeat: bool = False
+) -> dict[str, Any]:
     """Measure a burst at idle servers, then up to ``count`` new clients in two phases, and their first renewals.
 
     "ramp" is the first phase, in which ddhcp builds up its stock of probed addresses. "acquire" follows at once.
+    ``is_repeat``: leave out the first client and Kea's burst, which take seconds and change no later phase.
     """
     if scenario.is_dns:
         with running(scenario, program) as servers:
@@ -84,14 +87,15 @@ def measure(scenario: Scenario, program: str, count: int = CLIENTS, phase_s: flo
             time.sleep(SETTLE_S / 2)
             return {"renew": ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s).renew(range(count)).summary()}
     with _started(scenario, program, count + BURST + 1) as (servers, clients):
-        first = None
-        if scenario.times_first_client:
+        first = burst = None
+        if scenario.times_first_client and not is_repeat:
             time.sleep(START_S)
             first = _at_once(clients, range(count + BURST, clients.count))
         _wait_for_offer(servers, clients)
         idle_mb = servers.memory_mb()
-        burst = _at_once(clients, range(count, count + BURST))
-        time.sleep(SETTLE_S)
+        if not (is_repeat and program in (KEA, KEA_SYNCED)):
+            burst = _at_once(clients, range(count, count + BURST))
+            time.sleep(SETTLE_S)
         loop = ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s)
         ramp, acquired = loop.acquire(range(count // 3)), loop.acquire(range(count // 3, count))
         time.sleep(SETTLE_S / 2)
@@ -113,9 +117,11 @@ def main() -> int:
     parser.add_argument("program", choices=PROGRAM_TITLES)
     parser.add_argument("--clients", type=int, default=CLIENTS, metavar="N", help="the most new clients")
     parser.add_argument("--seconds", type=float, default=PHASE_S, help="the time for each phase")
+    parser.add_argument("--repeat", action="store_true", help="leave out the first client and Kea's burst")
     options = parser.parse_args()
     kernel.isolate()
-    print(json.dumps(measure(SCENARIOS[options.scenario], options.program, options.clients, options.seconds)))
+    scenario = SCENARIOS[options.scenario]
+    print(json.dumps(measure(scenario, options.program, options.clients, options.seconds, is_repeat=options.repeat)))
     return 0
 
 

@@ -43,10 +43,12 @@ class Machine:
     def __init__(self, monkeypatch, **outcomes):
         self.now, self.outcomes = 0.0, {key.replace("_", " "): list(each) for key, each in outcomes.items()}
         self.results = {"is_tiny": False, "runs": {}}
+        self.repeats = []
         monkeypatch.setattr(run, "time", SimpleNamespace(monotonic=lambda: self.now))
 
     def run(self, job, limit_s):
         self.now += 10
+        self.repeats.append("--repeat" in job.arguments)
         outcome = (self.outcomes.get(job.key) or [0.0]).pop(0)
         if isinstance(outcome, JobError):
             raise outcome
@@ -78,6 +80,12 @@ def test_a_disturbed_round_is_repeated_before_any_spare_round(monkeypatch: pytes
     done = machine.measure(["pair", "dns", "roam"], 9, 185.0)
     assert (done.count("pair kea"), done.count("dns ddhcp"), done.count("roam")) == (3, 5, 2)
     assert shortcomings(machine.results, rows(["pair", "dns", "roam"])) == []
+
+
+def test_the_slow_parts_are_left_out_only_after_a_round_that_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+    machine = Machine(monkeypatch, pair_kea=[0.5])
+    machine.measure(["pair"], 3, 1e6)
+    assert machine.repeats == [False] * 4 + [True] * 4
 
 
 def test_an_interrupted_round_does_not_shift_the_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:

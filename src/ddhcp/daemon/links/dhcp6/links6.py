@@ -145,7 +145,7 @@ class Links6:
             return
         if effect.payload[0] == ADDR_REG_REPLY and _send_as_frame(port, effect):
             return
-        if self._is_routed(port.interface) and not is_link_local(effect.address):
+        if not is_link_local(effect.address) and self._is_routed(port.interface):
             source = port.source_for(effect.address)
             if source is not None:
                 self._send_routed(effect, source)
@@ -180,7 +180,7 @@ class Links6:
     def _on_readable(self, intake: Intake[e.Dhcp6Received], now: float) -> None:
         feed = self._feed
         for event in intake.take(now):
-            if event.data[:1] == _RELAYED:
+            if event.data.startswith(_RELAYED):
                 event.astray = self._astray(event, now)
             elif event.data[:1] == _REGISTRATION and event.link in self._watches:
                 event.is_advertised = self._watches[event.link].prefixes.contain(event.source, now)
