@@ -31,7 +31,9 @@ class JobError(Exception):
 
 def run_job(job: Job, limit_s: float) -> Any:
     """Run a benchmark in a process group of its own, and return what it prints. Raises :class:`JobError`."""
-    with tempfile.TemporaryDirectory(prefix="ddhcp-job-") as name, open(Path(name, "errors"), "w+b") as errors:
+    # The browser of a job that is killed writes for a moment longer.
+    directory = tempfile.TemporaryDirectory(prefix="ddhcp-job-", ignore_cleanup_errors=True)
+    with directory as name, open(Path(name, "errors"), "w+b") as errors:
         with subprocess.Popen(
             [sys.executable, "-m", job.module, *job.arguments], cwd=ROOT, stdout=subprocess.PIPE, stderr=errors,
             env={**os.environ, **compiled_environment(), "TMPDIR": name}, start_new_session=True,
