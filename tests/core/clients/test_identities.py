@@ -106,6 +106,20 @@ def test_containers_get_other_addresses_while_their_host_uses_the_reserved_one()
     segment.pass_time(15)
     assert segment.lease(1, o61=NAME) == guests[NAME], "the host may only be asleep"
     assert segment.lease(1, o61=b"\0another system") == RESERVED
+    assert segment.ask(request(1, o61=USUAL, ciaddr=RESERVED)).kind == c.ACK, "the host wakes"
+    assert segment.ask(request(1, o61=b"\0another system", ciaddr=RESERVED)).kind == c.NAK
+    segment.pass_time(15)
+    segment.send(say(c.RELEASE, 1, ciaddr=RESERVED, o61=USUAL, o54=SERVER))
+    segment.pass_time(15)
+    assert segment.ask(request(1, o61=NAME, ciaddr=guests[NAME])).kind == c.ACK
+
+
+def test_a_reserved_address_is_not_leased_again_while_a_clone_of_its_host_answers():
+    segment = Segment(Policy(reservations=(HOST,)))
+    assert segment.lease(2, o61=USUAL) == RESERVED
+    segment.answers_for = {RESERVED: mac(2)}.get
+    segment.pass_time(15)
+    assert segment.lease(1, o61=USUAL) != RESERVED
 
 
 @pytest.mark.parametrize("field", ["ciaddr", "o50", None], ids=["renews", "reboots", "starts anew"])

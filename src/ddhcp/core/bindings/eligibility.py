@@ -9,7 +9,6 @@ import enum
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from ...dhcp import keys
 from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..authority.authority import Authority
 from ..authority.standing import Standing
@@ -21,7 +20,7 @@ from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.relation import OTHER_IDENTIFIER, has_hardware
+from ..state.relation import OTHER_IDENTIFIER, has_hardware, may_be_guest
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
@@ -217,11 +216,15 @@ class Eligibility(Component):
 
     def _check_guest(self, client: Applicant, holder: Lease, occasion: Occasion, now: float) -> Refusal | None:
         """Tell a reserved host's next system from its containers, which ask while the host uses the address."""
-        if holder.state is not LEASED or occasion not in (OFFER, REBOOTING):
+        if holder.state is not LEASED:
             return None
-        # The host names itself by its MAC address, and may sleep. A client that has had a lease beside it is a guest.
-        if not keys.distinct_client_id(holder.identity) and self._has_other_lease(client, holder.address):
+        # The host may sleep. A client that has a lease, and so runs beside it, is not its next system.
+        is_starting = occasion in (OFFER, REBOOTING)
+        has_lease = is_renewal(occasion) or (is_starting and self._has_other_lease(client, holder.address))
+        if has_lease and may_be_guest(holder, client.key, client.chaddr):
             return Refusal.IN_USE
+        if not is_starting:
+            return None
         responder = self._probes.responder(holder.address, now)
         if responder is None and (
             self._probes.can_probe_scope(client.scope) or self._probes.can_ping_scope(client.scope)

@@ -70,10 +70,16 @@ def is_listed(lease: Lease, reservation: Reservation) -> bool:
 
 
 def may_be_clone(lease: Lease, key: bytes, chaddr: bytes, reservation: Reservation) -> bool:
-    """Return whether only its identifier connects a client with a reserved host that leases on other hardware."""
+    """Return whether only their identifier connects a client with the holder of a reserved address."""
     sent = keys.client_id(key)
     is_alike = bool(sent) and sent == keys.client_id(lease.identity) and lease.chaddr != chaddr
-    return is_alike and lease.state is LEASED and not reservation.lists(b"", chaddr)
+    are_listed = reservation.lists(b"", chaddr) and reservation.lists(b"", lease.chaddr)
+    return is_alike and lease.state is LEASED and not are_listed
+
+
+def may_be_guest(lease: Lease, key: bytes, chaddr: bytes) -> bool:
+    """Return whether a client shares the hardware of a host that names itself by its MAC, as a container does."""
+    return relation(lease, key, chaddr) is OTHER_IDENTIFIER and not keys.distinct_client_id(lease.identity)
 
 
 def has_hardware(lease: Lease, chaddr: bytes) -> bool:

@@ -29,7 +29,7 @@ from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import ACTIVE, HELD, LEASED, OFFERED, Lease, is_taken
 from ...state.limits import RateLimiter
-from ...state.relation import SAME_CLIENT
+from ...state.relation import SAME_CLIENT, may_be_guest
 from ..admission.gate import Admission
 from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
@@ -149,6 +149,8 @@ class RequestHandler(Component):
         is_own = exchange.relation_to(lease) is SAME_CLIENT
         if exchange.in_use and lease is not None and lease.state in HELD and not is_own:
             return False  # another interface of the same host uses it
+        if exchange.in_use and lease is not None and may_be_guest(lease, exchange.key, exchange.chaddr):
+            return False  # its host has released the address, and will return
         if self._allocator.is_reserved_grantable(exchange, reserved, now):
             is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
             return is_unused is None or (is_unused and self._move(exchange, address, now))
