@@ -104,16 +104,19 @@ def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_h
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - len(clients)
 
 
-@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("then", ["", "restart", "verdict, restart"])
 @pytest.mark.parametrize("end", ["time", "repair"])
-def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_partner(restarts, end):
+def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_partner(then, end):
     lan = FaultyLan(peer_down_after_s=300)
     lan.deafen(1)
     lan.run_for(1000)
     clients = lan.arrive(RANGE_SIZE - 10)
     lan.run_for(10)
     lan.kill(1)
-    if restarts:
+    if "verdict" in then:
+        lan.run_for(130)
+        lan.declare_down(1, at=0)
+    if "restart" in then:
         lan.start(0)
     lan.run_for(130)
     assert lan.arrive(5) == []
@@ -125,6 +128,20 @@ def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_pa
     lan.run_for(20 if end == "repair" else 1.1 * LEASE_S)
     assert "taken-over" not in lan.waits(0)
     assert len(lan.arrive(5, at=0)) == 5
+
+
+def test_that_wait_outlasts_the_return_of_the_partner_with_an_empty_disk():
+    lan = FaultyLan(peer_down_after_s=300)
+    lan.arrive(5)
+    lan.deafen(1)
+    lan.run_for(1000)
+    lan.arrive(RANGE_SIZE - 10)
+    lan.kill(1)
+    lan.deaf, lan.cut = (), lambda sender, receiver: False
+    lan.start_empty(1)
+    lan.run_for(20)
+    assert lan.arrive(5) == []
+    assert "taken-over" in lan.waits(0)
 
 
 def test_a_partner_that_hears_no_client_either_does_not_silence_the_server_that_does():

@@ -109,8 +109,6 @@ class Authority(Component):
 
     def is_in_doubt(self, address: Address, now: float) -> bool:
         """Return whether a partner may have ended the binding of an address, or leased it although it looks unowned."""
-        if self._standing.state.is_confirmed:
-            return False
         return self._standing.is_in_doubt or self._waits.has_missed_leases(self._context.pool.index_of(address), now)
 
     def is_held(self, index: BlockIndex) -> bool:

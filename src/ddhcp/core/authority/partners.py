@@ -80,6 +80,7 @@ class Partners(Component):
         super().__init__(state)
         self._standing = standing
         self._bound_at = -math.inf  # when this node last began a binding
+        self.was_replaced = False  # a partner has a ``takeover_rank``
 
     def state(self, peer: Peer) -> PartnerState:
         """Return the row of a partner or replica."""
@@ -224,7 +225,8 @@ class Partners(Component):
     def _last_sign_at(self, peer: Peer) -> float:
         """Return when a partner last showed that it serves alone, or could have while this node was off."""
         shown_at = peer.last_sign_at if peer.takeover_rank == AFTER_RETIREMENT else peer.alone_at
-        return max(shown_at, min(self._context.started_at, peer.silent_since))
+        off_since = min(peer.silent_since, peer.served_until if peer.is_down else math.inf)
+        return max(shown_at, min(self._context.started_at, off_since))
 
     def has_told_rank(self, peer: Peer, now: float) -> bool:
         """Return whether a partner's beacons show what it has done in this node's absence."""
@@ -261,10 +263,10 @@ class Partners(Component):
         peer.deaf_since = peer.idle_since = math.inf
         peer.takeover_told_at = -math.inf
 
-    def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool) -> None:
+    def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool, has_own_grants: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
         peer.protected_until, peer.served_until, peer.is_unconfirmed = -math.inf, math.inf, is_unconfirmed
-        self._set_takeover_rank(peer, TOGETHER)
+        self._set_takeover_rank(peer, TOGETHER if has_own_grants else min(peer.takeover_rank, WITH_NEW_LEASES))
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
         """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
@@ -315,6 +317,7 @@ class Partners(Component):
     def _set_takeover_rank(self, peer: Peer, rank: int) -> None:
         if peer.takeover_rank != rank:
             peer.takeover_rank = rank
+            self.was_replaced = any(each.takeover_rank for each in self._peers.partners.values())
             self._context.internal_events.append(PeerChanged(peer))
 
     def _protect(self, peer: Peer, now: float) -> None:
@@ -363,5 +366,6 @@ class Partners(Component):
         peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
         peer.served_until = math.inf if row.served_until is None else row.served_until
         peer.has_handed_over, peer.takeover_rank = row.has_resigned, row.takeover_rank
+        self.was_replaced = self.was_replaced or row.takeover_rank > TOGETHER
         if row.is_down and not row.has_resigned:
             peer.gone_at = row.known_until

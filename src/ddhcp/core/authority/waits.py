@@ -214,7 +214,7 @@ class Waits(Component):
 
     def has_missed_leases(self, index: BlockIndex, now: float) -> bool:
         """Return whether the wait of :meth:`for_missed_leases` runs; cheap enough for every request."""
-        return not self._standing.state.is_confirmed and now < self.for_missed_leases(index).ends_at
+        return self._partners.was_replaced and now < self.for_missed_leases(index).ends_at
 
     # --- the address of an ended binding ------------------------------------------------------------
 

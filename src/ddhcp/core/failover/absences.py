@@ -176,6 +176,8 @@ class Absences(Component):
         if self._is_outranked(now):
             if before is not DEMOTED:
                 standing.demote(now)
+        elif before is DEMOTED and any(peer.takeover_rank for peer in self._peers.partners.values()):
+            standing.serve_alone(now)  # a longer wait applies
         elif before is DEMOTED:
             standing.wait(now)
         if not standing.state.is_confirmed and standing.state is not DEMOTED:

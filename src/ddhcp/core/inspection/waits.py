@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
-from ..authority.standing import ALONE, WAITING
+from ..authority.standing import DEMOTED
 from ..authority.waits import UNREPLICATED, Wait
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
@@ -72,7 +72,7 @@ class WaitInspection(Component):
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
         wait = self._waits.for_recovery(replicas, SELF)
-        if self._standing.state in (WAITING, ALONE):  # while that partner runs, the wait has no end
+        if self._standing.state is not DEMOTED:  # while that partner runs, the wait has no end
             wait = wait.or_longer(self._waits.for_missed_leases(replicas.index))
         lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
         return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait

@@ -83,11 +83,10 @@ class BlockClaimer(Component):
         context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
         is_informed = not self._learning.is_running and self._standing.knows_free_blocks(now)
-        if not self._standing.state.is_confirmed:
-            index = context.pool.index_of(self._leases.plan.address_in(scope))
-            is_informed = is_informed and not self._waits.has_missed_leases(index, now)
-            if self._standing.is_back_from_stop:  # partners that serve without this node claim its share unasked
-                is_informed = is_informed and now >= self._waits.for_confirmation(index).ends_at
+        index = context.pool.index_of(self._leases.plan.address_in(scope))
+        is_informed = is_informed and not self._waits.has_missed_leases(index, now)
+        if self._standing.is_back_from_stop:  # partners that serve without this node claim its share unasked
+            is_informed = is_informed and now >= self._waits.for_confirmation(index).ends_at
         return is_active and is_informed and self._standing.may_claim
 
     def want(self, index: BlockIndex, now: float) -> None:

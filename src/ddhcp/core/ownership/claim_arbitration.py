@@ -243,7 +243,8 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        if self._silent_since_pause(now) or not (was_owner or self._standing.knows_free_blocks(now)):
+        is_known = self._standing.knows_free_blocks(now) and not self._waits.has_missed_leases(index, now)
+        if self._silent_since_pause(now) or not (was_owner or is_known):
             return False
         if uses_arbiters(peer) and self._context.address not in self._arbiters_of(index, now):
             return was_owner  # this node is not an arbiter of the block

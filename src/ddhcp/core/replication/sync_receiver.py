@@ -240,7 +240,12 @@ class SyncReceiver(Component):
             self._replica_sets.cover(replicas)
         if flags & wire.HAS_OWN_GRANTS:
             self._replica_sets.clear(replicas, peer.address)
-        self._partners.on_synchronised(peer, is_unconfirmed=bool(flags & wire.IS_FENCED))
+        member = replicas.members[peer.address]
+        self._partners.on_synchronised(
+            peer,
+            is_unconfirmed=bool(flags & wire.IS_FENCED),
+            has_own_grants=member.lost_at is None or member.is_cleared,
+        )
         if flags & wire.CONFIRMS_CLAIM:
             self._peer_claims.on_claim_confirmed(replicas.index)
         if not flags & wire.IS_FENCED and not replicas.needs_all:
