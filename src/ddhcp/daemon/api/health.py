@@ -261,8 +261,8 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
         yield finding(
             "clients-waiting",
-            f"{counted(totals.clients_waiting, 'client waits', 'clients wait')} for an address, and no block is left "
-            "to claim. `ddhcpctl subnets` shows which ranges are full.",
+            f"{counted(totals.clients_waiting, 'client waits', 'clients wait')} for an address. Unless a wait or a "
+            "missing partner withholds free ones, `ddhcpctl subnets` shows which ranges are full.",
         )
 
 

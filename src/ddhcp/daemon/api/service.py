@@ -89,8 +89,8 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
         )
     if left_s := wait_s(redundancy):
         return (
-            f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. Start the "
-            "server that has them"
+            f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. The "
+            "warning about that wait says what ends it"
         )
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
