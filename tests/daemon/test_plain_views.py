@@ -9,6 +9,7 @@ import jsonschema_rs
 from ddhcp.control_protocol import replies
 from ddhcp.daemon.api import check, redundancy, subnet_redundancy
 from ddhcp.daemon.api.declarations import COMMANDS, LEASE_STATES
+from ddhcp.daemon.http.queries import _sample
 from ddhcp.daemon.http.responses import response_of, schema_of
 from support.lived_in.network import DEVICES, HOME, SERVERS
 from support.lived_in.virtual import LivedInLan, lived_in
@@ -32,6 +33,8 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
 
         assert re.search(rf"(?m)^{other} +{ADDRESSES[other]} ", server.ctl("peers"))
         assert "called doorbell" in server.ctl("reserve")
+
+        assert _sample(server.ask("status"))["served"] == len(DEVICES) + len(lived_in.router.held)
 
         table = server.ctl("leases", "-4")
         assert "expires" in table.splitlines()[0]

@@ -244,6 +244,7 @@ def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
     pair.wait_for(f"devices/{client.id}", "'leased'")
     page.get_by_role("link", name="Devices").click()
     page.get_by_label("Search devices").fill("beamer")
+    expect(page.get_by_role("row").filter(has_text="beamer")).to_contain_text(re.compile(r"\d[dhms] left"))
     page.get_by_role("link", name="beamer", exact=True).click()
     expect(review(page, "Label", {"label": "Télé du salon"})).to_contain_text("Label: Télé du salon")
     expect(confirm(page)).to_contain_text("Confirmed by attic, cellar")

@@ -205,6 +205,12 @@ def ipv6_subjects(subject: str, explained: Row, clients: Sequence[Row]) -> list[
     return [subject, *(row["mac"] for row in clients)] if is_name else []
 
 
+def is_own_lease(explained: Row) -> bool:
+    """Return whether an explanation is about a running lease in the node's own block, to which peers add nothing."""
+    lease, block = explained.get("lease") or {}, explained.get("block") or {}
+    return lease.get("state") == "leased" and block.get("state_name") == "ours"
+
+
 def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row] = ()) -> Row:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]

@@ -20,6 +20,7 @@ from ..control_protocol.client_search import (
     address_of,
     duid_of,
     ipv6_subjects,
+    is_own_lease,
     name_filter,
     only_address,
     with_location,
@@ -230,9 +231,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     try:
         found = _request_explanation(daemon, options.subject)
-        is_leased = (found.get("lease") or {}).get("state") == "leased"
-        is_ours = is_leased and (found.get("block") or {}).get("state_name") == "ours"  # then other nodes add nothing
-        nodes = None if is_ours else query_all_nodes(daemon, 6 if "address6" in found else None)
+        nodes = None if is_own_lease(found) else query_all_nodes(daemon, 6 if "address6" in found else None)
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:

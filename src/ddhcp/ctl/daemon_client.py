@@ -63,6 +63,14 @@ class Daemon:
         """Fetch the node's status."""
         return cast("replies.Status", self.ask("status"))
 
+    def _pages(self, command: str, after: object, **arguments: object) -> Iterator[Object]:
+        """Yield the pages of a list, from the cursor ``after`` on."""
+        while True:
+            page = self.ask(command, after=after, **arguments)
+            yield page
+            if (after := page.get("next")) is None:
+                return
+
     def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
         """Yield up to ``limit`` rows of a paginated list from the daemon."""
         after, left = None, limit
@@ -87,13 +95,11 @@ class Daemon:
 
         With ``family`` 6, the DHCPv6 leases; ``subject`` may then also be a DUID, an address or a prefix.
         """
-        after: str | None = FIRST_CURSORS[family or 4]
-        while after is not None:
-            answer = self.ask("leases", everywhere=True, family=family, about=subject, after=after, limit=MAX_PAGE_SIZE)
+        first = FIRST_CURSORS[family or 4]
+        for answer in self._pages("leases", first, everywhere=True, family=family, about=subject, limit=MAX_PAGE_SIZE):
             if answer.get("family") != family:
                 return
             yield from answer["leases"]
-            after = answer.get("next")
 
     def reservations(self, about: str | None = None) -> Object:
         """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
@@ -105,22 +111,16 @@ class Daemon:
 
     def count_clients(self, first: str) -> int:
         """Count the leases of all nodes, starting at IP address ``first``."""
-        total, after = 0, first
-        while after is not None:
-            answer = self.ask("leases", everywhere=True, count=True, after=after, limit=MAX_PAGE_SIZE)
-            total += answer.get("count", len(answer["leases"]))  # older daemons return rows, not a count
-            after = answer["next"]
-        return total
+        pages = self._pages("leases", first, everywhere=True, count=True, limit=MAX_PAGE_SIZE)
+        return sum(page.get("count", len(page["leases"])) for page in pages)  # older daemons return rows, not a count
 
     def map(self, cells: int) -> Object:
         """Fetch the map of which node owns which part of the pool, in at most ``cells`` cells."""
-        whole: Object | None = None
-        after = None
+        whole: Object = {}
         owners: dict[tuple[str | None, str], int] = {}
         names: dict[str | None, str | None] = {}
         counts: dict[int, dict[tuple[int, int], int]] = {}
-        while whole is None or after is not None:
-            answer = self.ask("map", cells=cells, after=after)
+        for answer in self._pages("map", None, cells=cells):
             whole = whole or answer
             slots = [owners.setdefault((o["address"], o["node_id"]), len(owners)) for o in answer["owners"]]
             names.update((o["address"], o.get("name")) for o in answer["owners"])
@@ -130,7 +130,6 @@ class Daemon:
                 into = counts.setdefault(cell, {})
                 for slot, state, blocks in found:
                     into[slots[slot], state] = into.get((slots[slot], state), 0) + blocks
-            after = answer["next"]
         mine = whole.pop("mine")
         whole["owners"] = [
             {"address": address, "name": names[address], "node_id": node_id, "self": slot in mine}

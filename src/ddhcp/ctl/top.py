@@ -19,6 +19,7 @@ from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
+from ..control_protocol.lease_counts import count_leases
 from . import views
 from .connection import CtlError
 from .daemon_client import Daemon, UnsupportedByClassic
@@ -100,7 +101,7 @@ def _gauges(status: replies.Status) -> RenderableType:
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
-    leased4, leased6 = views.leased(status)
+    leased4, leased6 = count_leases(status)
     families = {"IPv6": (leased6, ipv6["leases"])} if (ipv6 := status.get("ipv6")) else {}
     if not views.is_ipv6_only(status):
         families = {"leases": (leased4, status["leases"])} | families

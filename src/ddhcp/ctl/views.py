@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..console.durations import expiry
 from ..control_protocol.client_ids import PREFIX, device_of
+from ..control_protocol.lease_counts import count_leases
 from .change_report import summary
 from .formatting import (
     Group,
@@ -102,19 +103,8 @@ def _subnet_name(network: str, name: str | None) -> str:
     return network if name in (None, "", network) else f"{network} {name}"
 
 
-def leased(found: replies.Status) -> tuple[int, int]:
-    """Return the numbers of IPv4 and DHCPv6 leases that a node answers for.
-
-    Partners lease from each other's blocks, so there the leases in a node's own blocks say nothing about its clients.
-    """
-    if any(peer["partner"] for peer in _replica_peers(found)):
-        return found["redundancy"]["leases"], found["redundancy"].get("leases6", 0)
-    ipv6 = found.get("ipv6")
-    return found["leases"]["leased"], ipv6["leases"]["leased"] if ipv6 else 0
-
-
 def _lease_rows(found: replies.Status) -> Rows:
-    leases, (leased4, leased6) = found["leases"], leased(found)
+    leases, (leased4, leased6) = found["leases"], count_leases(found)
     if not is_ipv6_only(found):
         waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
         here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this server, {waiting} waiting"

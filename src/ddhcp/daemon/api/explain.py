@@ -113,7 +113,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     because = []
     host = node.config.policy.hosts.by_address.get(address)
     if host is not None:
-        who = "This swarm" if host.is_shared else "The configuration"
+        who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
     elif block is None:
         because.append("A client that requests the address is refused.")

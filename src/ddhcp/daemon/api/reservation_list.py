@@ -178,7 +178,7 @@ class ReservationList:
         host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
         if host is None or host.address is None:
             return []
-        who = "This swarm" if host.is_shared else "The configuration of this server"
+        who = "The shared configuration" if host.is_shared else "The configuration of this server"
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
 

@@ -20,6 +20,7 @@ from ...control_protocol.client_search import (
     duid_of,
     ipv6_subjects,
     is_in_order,
+    is_own_lease,
     less_complete,
     matcher,
     name_filter,
@@ -27,6 +28,7 @@ from ...control_protocol.client_search import (
     with_location,
     with_vendor,
 )
+from ...control_protocol.lease_counts import count_leases
 from ...settings import dhcp
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION
@@ -307,16 +309,20 @@ class Queries:
         self, family: int = 4, first: str | None = None, *, quick: bool = False, about: str | None = None
     ) -> AsyncIterator[Object]:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
-        for _ in range(0 if quick else PEER_POLLS):
-            answer = await self.command("leases", everywhere=True, family=family, limit=1)
-            if not answer["nodes"]["waiting"]:
-                break
+        if not quick:
+            await self._ask_peers(family)
         after, limit = first or FIRST_CURSORS[family], MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
             answer = await self.command("leases", everywhere=True, family=family, limit=limit, after=after, about=about)
             yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}
             after = answer["next"]
             if after is None:
+                return
+
+    async def _ask_peers(self, family: int) -> None:
+        for _ in range(PEER_POLLS):
+            answer = await self.command("leases", everywhere=True, family=family, limit=1)
+            if not answer["nodes"]["waiting"]:
                 return
 
     async def explain(self, subject: str) -> Object:
@@ -332,6 +338,8 @@ class Queries:
                 raise
             found = await self.command("explain", subject=address)
         if (address := only_address(found)) is not None:
+            if not is_own_lease(found):
+                await self._ask_peers(4)
             answer = await self.command("leases", everywhere=True, after=address, limit=1)
             clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
@@ -392,6 +400,7 @@ def _sample(status: Object) -> Object:
         "requests": counters.get("dhcp.recv_pkg", 0),
         "answers": counters.get("dhcp.send_pkg", 0),
         "leased6": status["ipv6"]["leases"]["leased"] if status["ipv6"] else 0,
+        "served": sum(count_leases(status)),
         "requests6": counters.get("dhcp6.recv_pkg", 0),
         "naks": counters.get("dhcp.send_nak", 0),
         "swarm": counters.get("mcast.recv_pkg", 0) + counters.get("direct.recv_pkg", 0),

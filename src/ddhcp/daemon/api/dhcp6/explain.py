@@ -194,4 +194,4 @@ def _reserved(host: Reservation, node: Node) -> list[Prefix]:
 
 
 def _origin(host: Reservation) -> str:
-    return "This swarm" if host.is_shared else "The configuration"
+    return "The shared configuration" if host.is_shared else "The configuration"

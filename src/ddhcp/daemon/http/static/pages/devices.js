@@ -3,7 +3,7 @@
 import { get, read, saveFile, TIMEOUT_MS, withQuery } from "../api.js";
 import { checkedFile, Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
-import { count, nodeName, plain, plural, shortList } from "../format.js";
+import { count, duration, INFINITE_S, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
 import { href, setQuery } from "../route.js";
@@ -50,6 +50,12 @@ function gapsOf(nodes) {
   ].filter(Boolean);
 }
 
+function timeLeft({ leases }) {
+  const lease = leases.find(({ state }) => state === "leased");
+  if (!lease) return null;
+  return lease.expires_in_s >= INFINITE_S ? "never expires" : `${duration(lease.expires_in_s)} left`;
+}
+
 function Row({ device }) {
   const { label, hostname, addresses, reserved } = device;
   const more = addresses.length - MAX_ADDRESSES;
@@ -67,7 +73,7 @@ function Row({ device }) {
       </td>
       <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.maker}</p></td>
       <td class="widest clip server" title=${device.node && plain(device.node)}>${plain(device.node)}</td>
-      <td class="wide" title=${why}>${seen}</td>
+      <td class="wide" title=${why}><p>${seen}</p><p class="quiet small clip">${timeLeft(device)}</p></td>
       <td class="state"><${State} device=${device} /></td>
       <td class="wide end">
         ${device.state === "leased" && !device.has_reservation && html`

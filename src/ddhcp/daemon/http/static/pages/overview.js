@@ -86,7 +86,7 @@ function Charts() {
   });
   const charts = [
     ["Addresses in use", samples.map((sample) => [sample.time, sample.used])],
-    ["Leases on this server", samples.map((sample) => [sample.time, total(sample, "leased")])],
+    ["Leases on this server", samples.map((sample) => [sample.time, sample.served])],
     ["Requests per second", rates],
   ];
   const latest = (points) => points.at(-1)?.[1] ?? null;

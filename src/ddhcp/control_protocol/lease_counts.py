@@ -1,0 +1,17 @@
+"""The number of leases that people are shown for a server."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+
+def count_leases(found: Mapping[str, Any]) -> tuple[int, int]:
+    """Return the numbers of IPv4 and DHCPv6 leases that a node answers for, from its status.
+
+    Partners lease from each other's blocks, so there the leases in a node's own blocks say nothing about its clients.
+    """
+    if any(peer["partner"] for peer in found.get("redundancy", {}).get("peers", ())):
+        return found["redundancy"]["leases"], found["redundancy"].get("leases6", 0)
+    ipv6 = found.get("ipv6")
+    return found["leases"]["leased"], ipv6["leases"]["leased"] if ipv6 else 0
