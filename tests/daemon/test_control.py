@@ -14,7 +14,7 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.control_protocol.protocol import MAX_REQUEST, Command, Request
-from ddhcp.daemon.control_socket.server import MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
+from ddhcp.daemon.control_socket.server import MAX_CONNECTION_S, MAX_CONNECTIONS, MAX_UPLOAD_S, ControlSocket
 from ddhcp.daemon.runtime.deferred import Deferred
 
 LONG = "x" * (4 << 20)  # more than a socket buffers
@@ -137,6 +137,16 @@ def test_idle_connections_are_evicted_and_time_out(server: ControlServer) -> Non
     assert [connection.recv(1) for connection in silent] == [b""] * len(silent)
     for connection in silent:
         connection.close()
+
+
+def test_a_large_request_has_longer_to_arrive_but_not_forever(server: ControlServer) -> None:
+    with server.connect() as connection:
+        server.turn(now=0.0)
+        for now in (1.0, 2 * MAX_CONNECTION_S):
+            connection.send(b"@" * (1 << 15))
+            server.turn(now=now)
+            server.control.close_overdue(now)
+        assert server.control.deadline() == MAX_UPLOAD_S
 
 
 def test_the_socket_is_private_and_removed_on_close(tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """Every route and command gets its worst requests, several at once, while clients renew.
 
-The daemon's peak is compared with the unit's limit. DDHCP_MEMORY_HOSTS sets how many reservations it has meanwhile.
+The daemon's data is confined to the unit's limit, and its resident peak must stay below that limit too.
+DDHCP_MEMORY_HOSTS sets how many reservations it has meanwhile.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ class Server:
         self._host = switch.host("one", ADDRESS)
         self._host.run(
             f"cd {directory}; umask 077; echo {WRITER} >writer; echo {READER} >reader;"
+            f"prlimit --data={LIMIT_MIB << 20} "
             f"ddhcp -d -L -t 2 -i eth0 -c eth0 -C {self._socket} --store leases --pid-file pid --key-file writer "
             f"--http {ADDRESS}:8067 --http-token-file writer --http-read-token-file reader"
         )

@@ -19,6 +19,8 @@ from .peer_user import user_of
 
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
 MAX_CONNECTION_S = 5.0  # for a client to send its request, and again to read the answer
+MAX_UPLOAD_S = 60.0  # to send a large request, which takes many turns of a loop that may be busy
+_UPLOAD_BYTES = 16 << 10
 MAX_DEFERRED_S = 120.0  # timeout of deferred responses, such as a large reload
 ACCEPT_PAUSE_S = 1.0  # back-off after a failed accept, because the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
@@ -28,8 +30,9 @@ _READ_BYTES = 1 << 18
 class _Connection:
     """The input and output buffers of one control connection."""
 
-    def __init__(self, until: float) -> None:
-        self.until = until
+    def __init__(self, now: float) -> None:
+        self.until = now + MAX_CONNECTION_S
+        self._upload_until = now + MAX_UPLOAD_S
         self.received = bytearray()
         self.refusal: OverBudget | None = None
         self.answer: memoryview | None = None
@@ -37,6 +40,8 @@ class _Connection:
 
     def receive(self, data: bytes) -> None:
         """Keep a part of the request. That of a refused one is dropped: a client reads only after it has sent all."""
+        if len(self.received) + len(data) > _UPLOAD_BYTES:
+            self.until = self._upload_until
         if self.refusal is None:
             try:
                 REQUESTS.hold(self, len(self.received) + len(data))
@@ -126,7 +131,7 @@ class ControlSocket:
                 self._accept_again_at = now + ACCEPT_PAUSE_S
                 return
             sock.setblocking(False)
-            self._connections[sock] = _Connection(now + MAX_CONNECTION_S)
+            self._connections[sock] = _Connection(now)
             self._selector.register(sock, selectors.EVENT_READ, partial(self._progress, sock))
 
     def _evict_idle(self) -> bool:
