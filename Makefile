@@ -169,7 +169,7 @@ test-compiled: compiled ## run the tests of the core, the codecs and the daemon 
 	@tools/unpack test slow
 	@# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
 	@$(PYTEST) -n $(JOBS) -o pythonpath="build/compiled tests" $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
-		tests/core tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
+		-m "not interpreted" tests/core tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 

@@ -24,7 +24,7 @@ from support.machine import run
 pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("links")]
 
 ROOT = Path(__file__).resolve().parents[2]
-TIMEOUT_S = 120  # emulated, and byte-compiled at its first start
+TIMEOUT_S = 240  # emulated, and byte-compiled at its first start
 START = "import sys; sys.path.insert(0, {!r}); from ddhcp.daemon.main import main; sys.exit(main())"
 FROM_SOURCE = START.format(str(ROOT / "src"))
 DDHCP = [sys.executable, "-c", FROM_SOURCE]

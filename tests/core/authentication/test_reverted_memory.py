@@ -66,6 +66,7 @@ class Pair:
 
 @pytest.mark.parametrize("clock_goes_back", [True, False])
 @pytest.mark.parametrize("age_s", [20, 1100])
+@pytest.mark.interpreted
 def test_each_revert_heals_and_no_recording_counts(clock_goes_back: bool, age_s: int) -> None:
     pair = Pair()
     snapshot, clock = copy.deepcopy(pair.nodes[0]), pair.clocks[0]
@@ -83,6 +84,7 @@ def test_each_revert_heals_and_no_recording_counts(clock_goes_back: bool, age_s:
         assert pair.talk(1)
 
 
+@pytest.mark.interpreted
 def test_a_revert_heals_beside_a_release_that_reports_nothing() -> None:
     pair = Pair()
     snapshot, clock = copy.deepcopy(pair.nodes[0]), pair.clocks[0]

@@ -118,6 +118,7 @@ def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(d
 
 
 @pytest.mark.parametrize("site", [2, 3, 7])
+@pytest.mark.interpreted
 def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_takeover(site, monkeypatch):
     """Beyond a partition, that server would delegate the same prefixes."""
     monkeypatch.setattr(discovery, "CAPABILITIES", CAPABILITIES & ~CAN_HALVE)

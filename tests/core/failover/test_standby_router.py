@@ -63,6 +63,7 @@ def test_a_server_that_is_not_the_router_keeps_the_addresses_of_its_own_vlan():
     assert lan.free_at(1) == 0
 
 
+@pytest.mark.interpreted
 def test_an_older_partner_gets_no_addresses_that_it_would_send_back(monkeypatch):
     monkeypatch.setattr(discovery, "CAPABILITIES", CAPABILITIES & ~CAN_STAND_BY)
     monkeypatch.setattr(discovery, "WANTS_STANDBY", 0)
