@@ -28,6 +28,7 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
         assert f"{HOME}0/24 home: " in lead
         assert re.search(rf"(?m)^leases +{len(DEVICES)} leased", lead)
         assert not re.search("fe80|block|claim", lead)
+        assert re.search(rf"(?m)^ID +{own} [0-9a-f]{{16}} at fe80:", details)
         assert not re.search(JARGON, lead + details)
         assert [line.split()[0] for line in details.splitlines()[-2:]] == ["blocks", "claims"]
 

@@ -140,7 +140,7 @@ def _detail_rows(found: replies.Status) -> Rows:
     yield "store", found["store"]
     clients = ", ".join(found["client_interfaces"]) or "none"
     yield "links", f"server {found['server_interface']} ({found['server_link']}), clients {clients}"
-    yield "ID", f"{found['node_id']} at {safe(found['address'])}"
+    yield "ID", " ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"]))))
     peers, blocks = found["peers"], found["blocks"]
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
