@@ -27,7 +27,6 @@ from bench.scenarios import (
     RELAYED,
     SCENARIOS,
     SINGLE,
-    UNWRITTEN,
     Scenario,
 )
 from bench.statistics import Spread, ratios, spread
@@ -42,13 +41,6 @@ _FULL = [each for each in _DHCP if not each.is_brief]
 _WRITTEN = [each for each in _DHCP if each.writes_renewals]
 _UNWRITTEN = [each for each in _DHCP if not each.writes_renewals]
 _WAITS = {SINGLE.name: ("burst",), RELAYED.name: ("burst", "first"), IPV6.name: ("burst", "first")}
-_PLACES = {
-    SINGLE.name: "on one server",
-    PAIR.name: "as a pair",
-    RELAYED.name: "behind relays",
-    IPV6.name: "for DHCPv6",
-    UNWRITTEN.name: "for renewals that need no write",
-}
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
@@ -296,11 +288,20 @@ def _has_longer_wait(results: Results, scenario: Scenario, case: str) -> bool:
     return ours is not None and theirs is not None and ours.median > theirs.median
 
 
+def _place(scenario: Scenario) -> str:
+    if scenario.is_brief:
+        return "for renewals that need no write"
+    kind = "for DHCPv6" if scenario.is_ipv6 else "behind relays" if scenario.is_relayed else ""
+    if scenario.servers == 1:
+        return kind or "on one server"
+    return "as a distant pair" if scenario.is_routed else f"as a pair {kind}".strip()
+
+
 def _where_kea_leads(results: Results) -> str:
     """Say in one sentence where Kea's median is the better one."""
     leads = []
     for each in _DHCP:
-        place = _PLACES.get(each.name, f'in the case "{each.title}"')
+        place = _place(each)
         if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew")):
             leads.append(place)
         elif any(_has_longer_wait(results, each, case) for case in _WAITS.get(each.name, ())):
@@ -309,7 +310,7 @@ def _where_kea_leads(results: Results) -> str:
         leads.append("at the start of a rush")
     if not leads:
         return "Kea is ahead in none of the measured cases."
-    *others, last = leads
+    *others, last = dict.fromkeys(leads)
     return _paragraph(f"Kea is faster {', '.join(others)} and {last}." if others else f"Kea is faster {last}.")
 
 
