@@ -64,6 +64,7 @@ def test_json_is_accepted_up_to_each_limit(make, most, why):
         count_values(make(most + 1).encode())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DOCUMENTS)
 def test_a_document_is_refused_with_its_line_in_little_memory(name):
     text, why = DOCUMENTS[name]

@@ -58,6 +58,7 @@ RARE = ("revert", "deafen", "start-corrupt", "start-replaced")  # with these, th
 PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("layout", "events"), HARD)
 def test_hard_sequences(layout: str, events: str) -> None:
     assert play_one(LAYOUTS[layout], events.split()).violations == []
