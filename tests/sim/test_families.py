@@ -191,6 +191,7 @@ REGRESSIONS = {
     "a declined address is reclaimed although it was leased beyond a cut": ("cuts", 9400007, {}),
     "a third member passes on a released lease that a suspension has prolonged": ("clocks", 9500015, {}),
     "a refusal counts as a release, although the partner acknowledges the same message": ("ipv6-edits", 852014, {}),
+    "one IPv6 subnet's lease time limits another's while a partner is missing": ("ipv6-edits", 9700007, {}),
 }
 
 

@@ -117,7 +117,7 @@ class Peer:
     is_stopping: bool = False
     protected_until: float = -math.inf
     served_until: float = math.inf
-    known_terms: dict[Address, int] = field(default_factory=dict)
+    known_terms: dict[int, int] = field(default_factory=dict)
     deaf_since: float = math.inf
     takeover_rank: int = 0
     takeover_told_at: float = -math.inf

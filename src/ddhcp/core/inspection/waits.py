@@ -28,8 +28,9 @@ class WaitInspection(Component):
         longest: dict[tuple[str, ScopeNumber], float] = {}
         for index, wait in self._by_block(now):
             for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
-                key = wait.reason.name, scope
-                longest[key] = max(longest.get(key, now), wait.ends_at)
+                if self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes:
+                    key = wait.reason.name, scope
+                    longest[key] = max(longest.get(key, now), wait.ends_at)
         groups: dict[tuple[str, float], set[str]] = {}
         for (reason, scope), ends_at in longest.items():
             groups.setdefault((reason, ends_at), set()).add(self._subnet(scope))
@@ -86,9 +87,7 @@ class WaitInspection(Component):
 
     def _subnet(self, scope: ScopeNumber) -> str:
         plan = self._leases.plan
-        if plan.slots is None or scope < plan.ipv4_scopes:
-            return str(plan.network_of(scope))
-        return str(plan.slots.subnets[plan.slots.pools[scope - plan.ipv4_scopes].subnet].network)
+        return str(plan.network6_of(scope) or plan.network_of(scope))
 
 
 def _is_over(lease: Lease, now: float) -> bool:

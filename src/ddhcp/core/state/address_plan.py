@@ -13,6 +13,7 @@ from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
 from ..host_table import is_edge
 from ..ipv6.binding import NOWHERE, Binding6
+from ..ipv6.prefix import Prefix
 from ..policy import INFINITE_LEASE_S, AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import FIRST_SLOT, Pool
 
@@ -162,6 +163,13 @@ class AddressPlan:
         """Return the network that a scope is in."""
         subnet = self.scopes[scope].subnet
         return subnet.network if subnet is not None else self.prefix
+
+    def network6_of(self, scope: ScopeNumber) -> Prefix | None:
+        """Return the IPv6 subnet that a scope is in; None for IPv4, and for the reservations outside all pools."""
+        if self.slots is None or scope < self.ipv4_scopes:
+            return None
+        pool = self.slots.pools[scope - self.ipv4_scopes]
+        return self.slots.subnets[pool.subnet].network if pool.length else None
 
     def subnet_scopes(self) -> list[ScopeNumber]:
         """Return the scopes of all IPv4 subnets, including scope 0 (the rest of the pool) unless it is empty."""

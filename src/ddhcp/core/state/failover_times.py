@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ..records import StoredLease
 from .blocks import DRIFT
 from .context import Context
@@ -32,25 +32,30 @@ class FailoverTimes:
     def __init__(self, context: Context, leases: LeaseTable) -> None:
         self._context = context
         self._leases = leases
-        self.terms: dict[Address, int] = {}  # the longest dynamic lease of each subnet; replaced when it changes
-        self._highest: dict[Address, int] = {}  # the same, with earlier configurations and the stored leases
+        self.terms: dict[int, int] = {}  # the longest dynamic lease of each subnet; replaced when it changes
+        self._highest: dict[int, int] = {}  # the same, with earlier configurations and the stored leases
 
-    def subnet_of(self, address: Address) -> Address:
+    def subnet_of(self, address: Address) -> int:
         """Return the key of an address in ``terms``."""
+        return self._key_of(self._leases.plan.scope_at(address) or HOME_SCOPE)
+
+    def _key_of(self, scope: ScopeNumber) -> int:
+        """Return the first IPv4 or IPv6 address of a scope's subnet, which an edit does not renumber."""
         plan = self._leases.plan
-        return plan.network_of(plan.scope_at(address) or HOME_SCOPE).prefix
+        network6 = plan.network6_of(scope)
+        return plan.network_of(scope).prefix if network6 is None else network6.first
 
     def follow_configuration(self) -> None:
         """Note the lease times after a change of the subnets, classes, reservations or options."""
         plan, default_s = self._leases.plan, self._default_s()
-        terms = {plan.network_of(scope).prefix: plan.longest_lease_s(scope, default_s) for scope in plan.scope_numbers}
+        terms = {self._key_of(scope): plan.longest_lease_s(scope, default_s) for scope in plan.scope_numbers}
         if terms != self.terms:
             self.terms = terms
             self._allow_for(terms)
 
-    def restore(self, rows: Iterable[StoredLease]) -> dict[Address, int]:
+    def restore(self, rows: Iterable[StoredLease]) -> dict[int, int]:
         """Allow for the stored dynamic leases, and return the longest of each subnet."""
-        found: dict[Address, int] = {}
+        found: dict[int, int] = {}
         for row in rows:
             if row.term_s and self._leases.plan.is_dynamic(row.address):
                 subnet = self.subnet_of(row.address)
@@ -58,7 +63,7 @@ class FailoverTimes:
         self._allow_for(found)
         return found
 
-    def _allow_for(self, terms: dict[Address, int]) -> None:
+    def _allow_for(self, terms: dict[int, int]) -> None:
         for subnet, term_s in terms.items():
             self._highest[subnet] = max(self._highest.get(subnet, 0), term_s)
             self._context.cover_lease(term_s)
@@ -85,7 +90,7 @@ class FailoverTimes:
         """Return how long a full lease can last that a missing member has granted, under any configuration it has."""
         plan, longest_s = self._leases.plan, self.longest_s(index)
         for scope in plan.scopes_in(index):
-            longest_s = max(longest_s, self._highest.get(plan.network_of(scope).prefix, 0))
+            longest_s = max(longest_s, self._highest.get(self._key_of(scope), 0))
         return with_margin_s(longest_s)
 
     def lead_s(self, index: BlockIndex) -> float:
