@@ -9,7 +9,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 import pytest
-from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 from test_kea_api import LAN_ID, kea  # noqa: F401
 from test_shared_reservations import reload
@@ -183,7 +183,7 @@ GLOBALS = [key for key in FORMS["global"] if "." in key and key != "dhcp.ranges"
 
 
 @pytest.mark.slow
-@settings(max_examples=20, deadline=None, phases=[Phase.generate])
+@settings(derandomize=True, max_examples=20, deadline=None, phases=[Phase.generate])
 @given(HOSTS, OPTIONS, TEXTS, st.lists(st.sampled_from(GLOBALS), unique=True, max_size=8))
 def test_what_is_shown_can_be_written_back(network, host, options, text, keys):
     tables = {
@@ -213,8 +213,9 @@ def test_what_is_shown_can_be_written_back(network, host, options, text, keys):
             assert attic.ask("reserve-host", dry_run=True, **fields)["changes"] == []
 
 
-@settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(derandomize=True, max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(host=HOSTS)
+@example(host={"mac": MAC, "options": {"root-path": "text: /srv "}})
 def test_a_reservation_that_kea_s_api_shows_can_be_written_back(kea, host):  # noqa: F811
     with contextlib.suppress(ValueError):
         kea.run(0, "config-merge", toml=f"reservation = {toml([host | {'address': '10.0.3.77'}])}")

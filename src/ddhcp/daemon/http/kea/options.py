@@ -62,7 +62,7 @@ def _text(code: int, value: bytes) -> str | None:
         return None
     if kind is Kind.STRING:
         text = value.decode(errors="replace")
-        return text.replace(",", "\\,") if text.isprintable() and text.encode() == value else None
+        return text.replace(",", "\\,") if text.isprintable() and text.strip().encode() == value else None
     text = format_option(code, value)
     text = re.sub(",? ", ", ", text) if kind is Kind.PAIRS else text.replace(" via ", " - ")
     try:
