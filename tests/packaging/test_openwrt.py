@@ -27,7 +27,7 @@ SPLIT = {
     "sqlite3": "sqlite3 _sqlite3", "unittest": "unittest", "urllib": "urllib", "uuid": "uuid", "xml": "xml xmlrpc",
 }  # fmt: skip
 # These need libraries from PyPI anyway.
-OPTIONAL = ("daemon/http", "daemon/registry", "daemon/names/ddns")
+OPTIONAL = ("daemon/http", "daemon/registry", "daemon/names/ddns", "daemon/alerts/sender.py")
 
 
 def recipe_words(variable: str) -> list[str]:
