@@ -10,8 +10,10 @@ import pytest
 from ddhcp.core.authority.authority import Authority
 from ddhcp.core.authority.partners import Partners
 from ddhcp.core.authority.standing import Standing
+from ddhcp.sim.sequences.events import play
 from ddhcp.sim.sequences.layouts import LAYOUTS
 from ddhcp.sim.sequences.search import play_one, play_sample
+from ddhcp.sim.sequences.stage import Stage
 
 HARD = [
     ("routed", "stop1 cut-sync cut-lan start1 time"),
@@ -62,6 +64,15 @@ PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
 @pytest.mark.parametrize(("layout", "events"), HARD)
 def test_hard_sequences(layout: str, events: str) -> None:
     assert play_one(LAYOUTS[layout], events.split()).violations == []
+
+
+@pytest.mark.parametrize("layout", ["cable", "routed", "lived-in"])
+def test_a_disk_that_is_replaced_after_a_handover_causes_no_wait(layout: str) -> None:
+    stage = Stage(LAYOUTS[layout])
+    stage.schedule()
+    for event in ("stop1", "lose-disk1", "start1"):
+        play(stage, event)
+    assert [stage.status(host).waits for host in stage.servers] == [(), ()]
 
 
 def serves_nothing_after_a_stop(authority, address, now, node_for=Authority.node_for):

@@ -111,10 +111,10 @@ class Partners(Component):
         """Return whether a partner has left its share of the blocks to this node, which has all its records."""
         return self.state(peer) is STOPPED
 
-    def has_not_run_since_handover(self, peer: Peer) -> bool:
-        """Return whether this node has listened ever since a partner's clean stop, and has heard no beacon of it."""
+    def has_not_run_since_handover(self, peer: Peer, restarted_at: float) -> bool:
+        """Return whether this node has listened from a partner's clean stop to its restart, and has heard no beacon."""
         has_listened = self._context.has_clock_run_since(peer.stopped_at)
-        return self.is_stopped(peer) and has_listened and peer.beacon_at < peer.stopped_at + LATE_S
+        return self.is_stopped(peer) and has_listened and peer.back_at > restarted_at - LATE_S
 
     def believes(self, allocator: NodeIdentity | None, now: float) -> bool:
         """Return whether a client may have got an address from a partner that cannot answer. None stands for any."""
@@ -247,7 +247,7 @@ class Partners(Component):
 
     def on_handover(self, peer: Peer) -> None:
         """Count a partner as stopped."""
-        peer.has_handed_over = True
+        peer.has_handed_over, peer.back_at = True, math.inf
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
@@ -277,6 +277,8 @@ class Partners(Component):
         elif flags & HEARS_NO_PARTNER:  # it still believes this node's clients
             peer.beacons_since = now
         peer.beacon_at, peer.beacon_rank = now, rank
+        if now >= peer.stopped_at + LATE_S:
+            peer.back_at = min(peer.back_at, now)
         peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
         if now >= peer.deaf_since + self._context.config.heartbeat_s / 2:  # it has missed the answer to its last beacon
             self._note_takeover(peer, rank or TOGETHER, flags, now)

@@ -62,6 +62,7 @@ class Peer:
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
 
     ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
+    ``back_at``: its first beacon after that stop.
     ``protected_until``: until then it may have leases although it is down.
     ``served_until``: when it can last have granted one of those; infinity if that is unknown.
     ``known_terms``: the longest lease time of each subnet when it last replicated.
@@ -114,6 +115,7 @@ class Peer:
     beacon_rank: int | None = None
     gone_at: float = math.inf
     has_handed_over: bool = False
+    back_at: float = math.inf
     is_stopping: bool = False
     protected_until: float = -math.inf
     served_until: float = math.inf

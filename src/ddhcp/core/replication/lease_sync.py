@@ -239,7 +239,9 @@ class Channels(Component):
         elif channel.received and message.base > channel.received + WINDOW:  # the peer has noticed that itself
             self._context.internal_events.append(PeerChanged(peer))
         self._schedule(channel, now)
-        if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(peer):
+        if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(
+            peer, channel.restarted_at
+        ):
             self._readmit(channel)
         channel.check_remembered(message.sequence)
         if message.addressee != self._context.incarnation:
