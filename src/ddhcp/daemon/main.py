@@ -194,10 +194,9 @@ def _preload_modules(settings: Settings, identity: Identity) -> None:
     """Preload lazily imported modules, which may be unreadable after dropping privileges."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
-    if settings.file or settings[schema.KEY_FILE] is not None:  # a reload or a peer can turn dynamic DNS or DHCPv6 on
-        from .process.preload import preload_if_unreadable
+    from .process.preload import preload_if_unreadable
 
-        preload_if_unreadable(identity)
+    preload_if_unreadable(identity)
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
 

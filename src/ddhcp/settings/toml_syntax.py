@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import io
 import re
-import unicodedata
 from collections.abc import Callable, Collection
 
 from .line_numbers import TOKEN
@@ -29,7 +28,11 @@ def decode(data: bytes) -> str:
     encoding = next((name for mark, name in _ENCODINGS if data.startswith(mark)), None)
     if encoding is None:  # without a BOM, detect UTF-16 by the zero byte of the first ASCII character
         encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
-    text = unicodedata.normalize("NFC", data.decode(encoding)).replace("\r\n", "\n").replace("\r", "\n")
+    text = data.decode(encoding).replace("\r\n", "\n").replace("\r", "\n")
+    if not text.isascii():
+        import unicodedata  # lazy, for less memory
+
+        text = unicodedata.normalize("NFC", text)
     return _with_plain_spaces(text) if _UNICODE_SPACE.search(text) else text
 
 

@@ -40,7 +40,7 @@ from .arguments import (
     RequestError,
     int_argument,
 )
-from .config_commands import ConfigCommands
+from .config_status import config_problems, config_status
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
 from .findings import FAILING
 from .health import DaemonState, Problem, problems, worst_level
@@ -65,6 +65,7 @@ if TYPE_CHECKING:
     from .check import Check
     from .client_commands import ClientCommands
     from .client_list import ClientList
+    from .config_commands import ConfigCommands
     from .dhcp6.explain import Explainer
     from .reservation_list import ReservationList
 
@@ -222,6 +223,8 @@ class Api:
 
     @cached_property
     def _config(self) -> ConfigCommands:
+        from .config_commands import ConfigCommands
+
         manager, confirmations = self._host.shared_config, self.cluster.confirmations
         return ConfigCommands(
             self._node,
@@ -286,9 +289,9 @@ class Api:
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
-        found += self._config.problems() + subnet_problems(node, now)
+        found += config_problems(self._host.shared_config) + subnet_problems(node, now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
-        found += self._redundancy.problems(self._config.manager.effective.settings, now)
+        found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
@@ -347,7 +350,7 @@ class Api:
             "redundancy": redundancy_status(redundancy, inspect.client_address),
             "subnet_redundancy": self._redundancy.counts(now),
             "stop": stop_safety(node, redundancy, self._redundancy.judgements(now).values()),
-            "subnets_lacking_redundancy": self._redundancy.lacking(self._config.manager.effective.settings, now),
+            "subnets_lacking_redundancy": self._redundancy.lacking(self._host.shared_config.effective.settings, now),
             "registry": None
             if registry is None
             else {
@@ -370,7 +373,7 @@ class Api:
                 "orphans": totals.orphans,
                 "held": totals.held,
             },
-            **self._config.status(),
+            **config_status(self._node, self._host.shared_config),
             "latest_event": self._recent.latest,
             "statistics": self._host.statistics(),
         }

@@ -31,21 +31,19 @@ from .arguments import (
     Arguments,
     RequestError,
 )
-from .health import Problem, finding
+from .config_status import HOST_KEYS, config_status
 from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
 from .rows import address_text
 from .subnets import node_name
 from .upload import Upload
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
     from .affected_clients import ListLeases, Losses
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
 MAX_LISTED: Final = 1000  # changes, conflicts or inactive entries in one reply
 MAX_PREVIEWED: Final = 10  # changed entries per version in the change log
-_HOSTS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
 
 
 class ConfigCommands:
@@ -245,7 +243,7 @@ class ConfigCommands:
 
         def with_cure(error: Exception) -> Exception:
             is_in_use = isinstance(error, RequestError) and re.match(
-                f"this would break ({'|'.join(_HOSTS)})", str(error)
+                f"this would break ({'|'.join(HOST_KEYS)})", str(error)
             )
             return RequestError(f"{error}. --prune removes the subnet's reservations too") if is_in_use else error
 
@@ -328,7 +326,7 @@ class ConfigCommands:
         def report(nodes: Answer) -> Answer:
             inactive, conflicts = sorted(self.manager.inactive().items()), self.manager.shared.conflicts
             return {
-                **self.status(),
+                **config_status(self._node, self.manager),
                 **nodes,
                 "inactive": [{"key": key, "why": why} for key, why in inactive[:MAX_LISTED]],
                 "conflicts": [
@@ -338,51 +336,6 @@ class ConfigCommands:
             }
 
         return self._poll(CONFIRM_S).map(report)
-
-    def status(self) -> replies.KeyAndConfig:
-        """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
-        manager, keys, latest = self.manager, self._node.config.keys, self.manager.shared.latest
-        return {
-            "key": None
-            if keys is None
-            else {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
-            "config": {
-                "enabled": manager.is_enabled,
-                "editable": manager.is_enabled and manager.has_key,
-                "version": manager.shared.version,
-                "changed_at": latest and (latest.edited_at or None),
-                "changed_by": latest and (latest.author_name or latest.author),
-                "entries": len(manager.shared.values),
-                "overridden": len(manager.inactive()),
-                "conflicts": len(manager.shared.conflicts),
-            },
-        }
-
-    def problems(self) -> list[Problem]:
-        """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
-        manager, found = self.manager, []
-        if manager.save_error:
-            found.append(finding("config-not-saved", f"This server {manager.save_error}."))
-        if stranded := manager.effective.stranded_hosts():
-            first = f"{min(stranded)}: {stranded[min(stranded)]}"
-            text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)} ({first})."
-            found.append(finding("own-reservations-invalid", text))
-        hosts = {key: why for key, why in manager.inactive().items() if key.startswith(_HOSTS)}
-        others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
-        conflicts = {
-            winner.key: f"the edit on {loser.author_name} lost to the one on {winner.author_name}"
-            for winner, loser in (manager.shared.conflicts if manager.is_enabled else ())
-        }
-        for name, what, reasons in (
-            ("reservations-overruled", "Shared reservations not in force on this server", hosts),
-            ("config-rejected", "Shared settings not in force on this server", others),
-            ("config-conflict", "Entries edited concurrently", conflicts),
-        ):
-            if reasons:
-                key = min(reasons)
-                message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
-                found.append(finding(name, message))
-        return found
 
     # --- one subnet -----------------------------------------------------------------------------
 
@@ -490,7 +443,7 @@ def _describe(edit: Edit) -> tuple[Difference, Answer, bool]:
 
 
 def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
-    keys = sorted(difference, key=lambda key: (key.startswith((*_HOSTS, entries.DENY, LABEL)), key))
+    keys = sorted(difference, key=lambda key: (key.startswith((*HOST_KEYS, entries.DENY, LABEL)), key))
     added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
     return {
         "changes": [_difference_row(key, *difference[key]) for key in keys[:limit]],

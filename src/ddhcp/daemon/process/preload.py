@@ -1,4 +1,4 @@
-"""Import optional modules early if the daemon's user could not read them when a new configuration first needs them."""
+"""Import optional modules early if the daemon's user could not read them when a command or setting first needs them."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ _PACKAGES = ("core", "dhcp6", "settings", "daemon.api", "daemon.links")
 _MODULES = (
     "difflib",
     "tomllib",
+    "unicodedata",
     "ddhcp.daemon.config_check",
     "ddhcp.daemon.names.config",
     "ddhcp.daemon.names.service",

@@ -1,0 +1,63 @@
+"""What the status says about the shared configuration. An idle server needs this, but not the commands that edit."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from ...core import Node
+from ..shared_config import entries
+from ..shared_config.manager import ConfigManager
+from ..shared_config.records import IPV6
+from .health import Problem, finding
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+HOST_KEYS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
+
+
+def config_status(node: Node, manager: ConfigManager) -> replies.KeyAndConfig:
+    """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
+    keys, latest = node.config.keys, manager.shared.latest
+    return {
+        "key": None
+        if keys is None
+        else {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
+        "config": {
+            "enabled": manager.is_enabled,
+            "editable": manager.is_enabled and manager.has_key,
+            "version": manager.shared.version,
+            "changed_at": latest and (latest.edited_at or None),
+            "changed_by": latest and (latest.author_name or latest.author),
+            "entries": len(manager.shared.values),
+            "overridden": len(manager.inactive()),
+            "conflicts": len(manager.shared.conflicts),
+        },
+    }
+
+
+def config_problems(manager: ConfigManager) -> list[Problem]:
+    """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
+    found = []
+    if manager.save_error:
+        found.append(finding("config-not-saved", f"This server {manager.save_error}."))
+    if stranded := manager.effective.stranded_hosts():
+        first = f"{min(stranded)}: {stranded[min(stranded)]}"
+        text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)} ({first})."
+        found.append(finding("own-reservations-invalid", text))
+    hosts = {key: why for key, why in manager.inactive().items() if key.startswith(HOST_KEYS)}
+    others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
+    conflicts = {
+        winner.key: f"the edit on {loser.author_name} lost to the one on {winner.author_name}"
+        for winner, loser in (manager.shared.conflicts if manager.is_enabled else ())
+    }
+    for name, what, reasons in (
+        ("reservations-overruled", "Shared reservations not in force on this server", hosts),
+        ("config-rejected", "Shared settings not in force on this server", others),
+        ("config-conflict", "Entries edited concurrently", conflicts),
+    ):
+        if reasons:
+            key = min(reasons)
+            message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
+            found.append(finding(name, message))
+    return found
