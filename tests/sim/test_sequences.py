@@ -51,6 +51,7 @@ HARD = [
     ("one-link-never", "deafen0 peer-down@0 revert0 time"),
     ("one-link-never", "deafen1 crash0 start-corrupt0 retire@1"),
     ("lived-in", "stop-all start-corrupt0 deafen0 start1"),
+    ("lived-in", "time deafen1 crash1 start-corrupt1"),
     ("one-link", "stop-all start-corrupt0"),
     ("routed", "stop-all start-replaced0"),
     ("routed", "stop0 cut-sync start-replaced0"),

@@ -30,6 +30,7 @@ from ..admission.rate_limits import INFORM_BURST, INFORMS_PER_S
 from ..server import MAX_QUEUED_S
 from .associations import Associations
 from .client_policy import Client, Policies6
+from .deferred_solicits import DeferredSolicits
 from .former_prefixes import FormerPrefixes
 from .link_prefixes import LinkPrefixes
 from .links import Links6
@@ -69,8 +70,14 @@ class Server6(Component):
         self.former_prefixes = former_prefixes
         self._other_servers = OtherServers(state, load_balancer)
         self.registrations = registrations
+        self._deferred = DeferredSolicits(self._on_deferred)
         self._schedule = Schedule(
-            lambda: True, self._transactions, associations.forwarded_grants, former_prefixes, self.registrations
+            lambda: True,
+            self._deferred,
+            self._transactions,
+            associations.forwarded_grants,
+            former_prefixes,
+            self.registrations,
         )
         self.refresh()
 
@@ -205,6 +212,9 @@ class Server6(Component):
         if request.kind in _BINDING and request.ias:
             if request.kind == c.SOLICIT and not self._solicit_rate.allows(transaction.sender.device, now):
                 self._ignore(transaction, "discover-rate", now)
+            elif request.kind == c.SOLICIT and self._load_balancer.may_have_unknown_partner(now):
+                transaction.is_preferred = False
+                self._deferred.add(transaction, now)
             else:
                 self._on_binding(self._transactions.joined(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
@@ -257,10 +267,12 @@ class Server6(Component):
             link=transaction.event.link,
         )  # fmt: skip
 
+    def _on_deferred(self, transaction: Transaction, now: float) -> None:
+        if self._transactions.is_current(transaction):
+            self._on_binding(self._transactions.joined(transaction), now)
+
     def _on_binding(self, transaction: Transaction, now: float) -> None:
         request, plan = transaction.request, self._leases.plan
-        if request.kind == c.SOLICIT and self._load_balancer.may_have_unknown_partner(now):
-            transaction.is_preferred = False
         if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
