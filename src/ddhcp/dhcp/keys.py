@@ -160,11 +160,6 @@ def distinct_client_id(key: bytes) -> bytes:
     return key[1:] if key[:1] == _CLIENT_ID else b""
 
 
-def mac_in(sent: bytes) -> bytes:
-    """Return the MAC address in a usual client identifier, which a Wi-Fi extender does not rewrite; else b""."""
-    return sent[1:] if len(sent) == 1 + _MAC_SIZE and sent[0] == c.HTYPE_ETHERNET else b""
-
-
 def duid(key: bytes) -> bytes:
     """Return the DUID of an IA, or the one in a client identifier (RFC 4361); else b""."""
     if key[:1] == _IA:

@@ -16,6 +16,7 @@ from support.segment import EVERYBODY, SERVER, Segment, chaddr_of, discover, mac
 RESERVED = SERVER + 49
 USUAL, NAME, OTHER_NAME = b"\1" + mac(1), b"\0laptop", b"\0container"
 HOST = Reservation((mac(1), mac(3)), address=RESERVED)
+BY_IDENTIFIER = Policy(reservations=(Reservation(client_ids=(USUAL,), address=RESERVED),))
 INFINIBAND = {"htype": 32, "hlen": 0, "chaddr": bytes(16)}
 EUI64 = {"htype": 27, "hlen": 8, "chaddr": bytes(range(2, 10)) + bytes(8)}
 
@@ -46,8 +47,7 @@ TABLE = [
     (clone(2, NAME), client(2, OTHER_NAME), r.OTHER_IDENTIFIER),
     (client(1), client(3), r.SAME_RESERVATION),
     (client(1), client(2), r.UNRELATED),
-    (client(1), client(2, USUAL), r.SAME_RESERVATION),
-    (client(4), client(2, b"\1" + mac(4)), r.UNRELATED),
+    (client(1), client(2, USUAL), r.UNRELATED),
     (clone(2, NAME), client(1, NAME), r.UNRELATED),
     (client(1, NAME, **INFINIBAND), client(2, OTHER_NAME, **INFINIBAND), r.UNRELATED),
 ]
@@ -115,7 +115,7 @@ def test_containers_get_other_addresses_while_their_host_uses_the_reserved_one()
 
 
 def test_a_reserved_address_is_not_leased_again_while_a_clone_of_its_host_answers():
-    segment = Segment(Policy(reservations=(HOST,)))
+    segment = Segment(BY_IDENTIFIER)
     assert segment.lease(2, o61=USUAL) == RESERVED
     segment.answers_for = {RESERVED: mac(2)}.get
     segment.pass_time(15)
@@ -124,7 +124,7 @@ def test_a_reserved_address_is_not_leased_again_while_a_clone_of_its_host_answer
 
 @pytest.mark.parametrize("field", ["ciaddr", "o50", None], ids=["renews", "reboots", "starts anew"])
 def test_a_device_keeps_its_reserved_address_behind_an_extender_and_back(field):
-    segment = Segment(Policy(reservations=(HOST,)))
+    segment = Segment(BY_IDENTIFIER)
     assert segment.lease(1, o61=USUAL) == RESERVED
     for number in (2, 4, 1):
         segment.pass_time(15)
@@ -135,11 +135,10 @@ def test_a_device_keeps_its_reserved_address_behind_an_extender_and_back(field):
             assert segment.ask(request(number, o61=USUAL, **{field: RESERVED})).kind == c.ACK
 
 
-@pytest.mark.parametrize("ignores", [False, True], ids=["the host answers", "identifiers are ignored"])
-def test_a_clone_of_a_reserved_host_gets_another_address(ignores):
-    segment = Segment(Policy(reservations=(HOST,), ignore_client_id=ignores))
+def test_a_clone_of_a_reserved_host_gets_another_address():
+    segment = Segment(BY_IDENTIFIER)
     assert segment.lease(1, o61=USUAL) == RESERVED
-    segment.answers_for = ({} if ignores else {RESERVED: mac(1)}).get
+    segment.answers_for = {RESERVED: mac(1)}.get
     segment.pass_time(15)
     assert segment.ask(request(2, o61=USUAL, o50=RESERVED)).kind == c.NAK
     address = segment.lease(2, o61=USUAL)

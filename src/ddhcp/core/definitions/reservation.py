@@ -127,8 +127,6 @@ class Reservation:
         mac = chaddr[:_MAC_SIZE]
         if mac in self.hardware_addresses or _ETHERNET + mac in self.client_ids:
             return True
-        if keys.mac_in(keys.distinct_client_id(identity)) in self.hardware_addresses:
-            return True
         return keys.client_id(identity) in self.client_ids or keys.duid(identity) in self.duids
 
     def derived_name(self) -> str:

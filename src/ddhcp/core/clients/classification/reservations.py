@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping
 
 from ....dhcp import Message
 from ....dhcp import constants as c
-from ....dhcp.keys import mac_in
 from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...host_table import CLIENT_ID, DUID, MAC, NAME, PORT, HostTable
 from ...policy import Reservation, port_key
@@ -54,10 +53,7 @@ class ReservationIndex:
         hosts: HostTable,
         scope_at: Callable[[Address], ScopeNumber | None] = lambda _: HOME_SCOPE,
         located: Callable[[Reservation], Reservation] = lambda host: host,
-        *,
-        ignore_client_id: bool = False,
     ) -> None:
-        self._ignore_client_id = ignore_client_id
         self._by_identifier = hosts.by_identifier
         self._has_special = bool(hosts.special)  # the others are known by their MAC addresses alone
         self._scope_at = scope_at
@@ -74,8 +70,6 @@ class ReservationIndex:
         if found is not None:
             return found
         others = _other_keys(request, relay) if self._has_special else []
-        if not self._ignore_client_id and (named := mac_in(request.client_id or b"")):
-            others.append(MAC + named)
         for other in others:
             if (found := self._find(other, scope)) is not None:
                 return found

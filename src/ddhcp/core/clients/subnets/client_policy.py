@@ -109,8 +109,7 @@ class PolicyResolver(Component):
         policy, plan = self._policy, self._leases.plan
         self._plan = plan
         self.subnets.configure()
-        hosts = ReservationIndex(policy.hosts, plan.network_at, ignore_client_id=policy.ignore_client_id)
-        self._hosts = hosts if policy.reservations else None
+        self._hosts = ReservationIndex(policy.hosts, plan.network_at) if policy.reservations else None
         self._has_one_network = policy.serves_prefix and len(plan.subnet_scopes()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.ipv4_scopes == 1
 
