@@ -165,7 +165,7 @@ def test_a_program_with_its_own_store_keeps_the_rows_that_it_wrote_under_the_rel
     for _ in range(2):
         for number, disk in enumerate(lan.disks):
             lan.kill(number)
-            disk.leases = {key: StoredLease(*astuple(row)[:-1]) for key, row in disk.leases.items()}
+            disk.leases = {key: StoredLease(*astuple(row)[:17]) for key, row in disk.leases.items()}
             lan.nodes[number] = type("Stopped", (), {"config": lan.config})
         lan.start(0, 1)
         for node, disk in zip(lan.nodes, lan.disks, strict=True):
