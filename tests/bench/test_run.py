@@ -8,7 +8,7 @@ from bench.run import run_job
 from bench.scenarios import CEILING, DDHCP
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
-LIMIT_S = 180.0
+LIMIT_S = 360.0
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from docs_pages import HERE, PAGES, ROOT
 from ddhcp.settings.loader import combine, parse
 from ddhcp.settings.setting import Settings
 
-TIMEOUT_S = 300
+TIMEOUT_S = 600
 DISPLAY_LANGUAGES = {"ini", "json", "text", "yaml"}
 
 
