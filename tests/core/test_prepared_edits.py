@@ -47,3 +47,43 @@ def test_preparation_changes_no_outcome(prepared, meanwhile):
     outcome = after_edit(prepared, meanwhile)
     assert outcome == after_edit(None, meanwhile)
     assert "10.1.0.0/24" in outcome[2]
+
+
+def with_subnets(numbers, relayed):
+    """Return a configuration with a subnet of each family for each number."""
+    text = 'network = "10.0.0.0/24"\n'
+    for number in numbers:
+        for network, relay in ((f"10.{number}.0.0/24", f"10.{number}.0.1"), (f"fd0{number}::/64", f"fd0{number}::1")):
+            text += f'[[subnet]]\nnetwork = "{network}"\n' + (f'relays = "{relay}"\n' if number in relayed else "")
+    settings = parse(text.encode(), "ddhcp.toml")
+    return node_config(settings, pool_network(settings, []))
+
+
+def serving_node():
+    node = Node(with_subnets([2, 3], [3]), random.Random(1))
+    for event in (
+        e.Start(),
+        e.ServerLinkUp(MAC, b"\xfe\x80" + bytes(13) + b"\1"),
+        e.ClientLinkUp(e.ClientLink("eth0", 0x0A000001, 24, MAC)),
+        e.ClientLink6Up(e.ClientLink6("eth0", MAC, 0xFE80 << 112 | 1, ())),
+    ):
+        node.handle(event, 0.0)
+    return node
+
+
+@pytest.mark.parametrize("relayed", [[1, 3], [3], [1, 2]], ids=["as guessed", "an idle subnet", "a moved relay"])
+def test_peers_are_told_the_subnets_that_are_served_and_not_the_guess(relayed):
+    prepared, unprepared, edit = serving_node(), serving_node(), e.Reconfigure(with_subnets([1, 2, 3], relayed))
+    prepared.prepare(edit.config)
+    effects = prepared.handle(edit, 1.0)
+    assert effects
+    assert effects == unprepared.handle(edit, 1.0)
+
+
+@pytest.mark.interpreted
+def test_the_subnets_of_a_prepared_edit_are_not_listed_again(monkeypatch):
+    node, config = serving_node(), with_subnets([1, 2, 3], [1, 3])
+    node.prepare(config)
+    monkeypatch.delattr("ddhcp.core.membership.subnet_exchange.summarise")
+    node.handle(e.Reconfigure(config), 1.0)
+    assert "10.1.0.0/24" in map(str, node.subnets.networks())

@@ -147,7 +147,8 @@ class Node:
 
         Another thread may call this while the node handles events.
         """
-        self._components.served_links.prepare(config)
+        if config.policy != self._context.config.policy:
+            self._components.subnet_exchange.prepare(self._components.served_links.prepare(config), config)
 
     def check_invariants(self) -> None:
         """Raise ``InvariantError`` if the tables contradict each other. Takes time for each stored address."""

@@ -258,9 +258,9 @@ class Policy:
         """Return the IPv4 addresses and slots that only one of the two policies reserves."""
         if self is before:
             return set()
-        old = set() if before.slots is None else set(before.slots.reserved)
-        new = set() if self.slots is None else set(self.slots.reserved)
-        return self.hosts.changed_addresses(before.hosts) | (old ^ new)
+        old = {} if before.slots is None else before.slots.reserved
+        new = {} if self.slots is None else self.slots.reserved
+        return self.hosts.changed_addresses(before.hosts) | (old.keys() ^ new.keys())
 
     def reserves(self, address: Address) -> bool:
         """Return whether an IPv4 address or slot is reserved."""

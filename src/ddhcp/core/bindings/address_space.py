@@ -44,9 +44,10 @@ class AddressSpace(Component):
         self._registered: set[Address] = set()  # excluded for no other reason
         self._prepared: _Prepared | None = None
 
-    def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> None:
+    def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> AddressPlan:
         """Build the plan that :meth:`replan` is likely to need next. Safe in a thread."""
-        self._prepared = _Prepared(self._context.pool, config, networks)
+        prepared = self._prepared = _Prepared(self._context.pool, config, networks)
+        return prepared.plan
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""

@@ -11,6 +11,7 @@ from ..bindings.address_space import AddressSpace
 from ..config import NodeConfig
 from ..events import ClientLink
 from ..policy import Network
+from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
 from ..state.internal_events import ScopesRenumbered
 from .allocation.allocator import Allocator
@@ -78,10 +79,9 @@ class ServedLinks(Component):
             self._policies.node_options[code] = b""
         self._policies.refresh()
 
-    def prepare(self, config: NodeConfig) -> None:
+    def prepare(self, config: NodeConfig) -> AddressPlan:
         """Build the address plan of a coming configuration. Safe in a thread."""
-        if config.policy != self._context.config.policy:
-            self._address_space.prepare(config, self._networks_under(config))
+        return self._address_space.prepare(config, self._networks_under(config))
 
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
         """Apply a changed configuration to the address plan and the client policies."""

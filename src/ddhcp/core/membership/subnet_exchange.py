@@ -18,12 +18,13 @@ from ...swarm.wide import per_message
 from ..address_set import AddressSet
 from ..compat.capabilities import has_subnets
 from ..compat.older_versions import implied_subnets
+from ..config import NodeConfig
 from ..identity.peer import Peer
 from ..ipv6.prefix import Prefix
 from ..ipv6.slots import tag_of
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from .subnet_list import SubnetList, default_lease_differences, differences, shorter_lease_s, summarise
+from .subnet_list import SubnetList, default_lease_differences, differences, likely_served, shorter_lease_s, summarise
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
 MAX_RETRY_S: Final = 60.0
@@ -31,6 +32,8 @@ FEW_PEERS: Final = 16  # up to so many peers confirm every change; in larger swa
 WARN_AFTER_S: Final = 15.0  # nodes differ for a moment whenever the shared configuration changes
 MAX_ENTRIES: Final = 1 << 17  # in all peers' lists together; a peer whose list does not fit counts for every subnet
 _NO_PAGE: Final = 0xFFFFFFFF  # the offset of a request that only asks for confirmation
+
+_Source = tuple[AddressPlan, frozenset[int], int]  # of a node's own list: plan, served scopes, default lease time
 
 
 @dataclass(slots=True)
@@ -47,12 +50,23 @@ class SubnetExchange(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._own = SubnetList([], self._context.pool.block_size)
-        self._source: tuple[AddressPlan, frozenset[int], int] | None = None
+        self._source: _Source | None = None
+        self._prepared: tuple[_Source, SubnetList] | None = None
         self._lists: dict[bytes, SubnetList] = {}  # by digest
         self._requests: dict[NodeIdentity, _Request] = {}  # by peer address
         self._warn_at: dict[NodeIdentity, float] = {}
         self._due_at = math.inf
         self.update(frozenset(), 0.0)
+
+    def prepare(self, plan: AddressPlan, config: NodeConfig) -> None:
+        """Build the list that :meth:`update` is likely to need for a coming plan. Safe in a thread."""
+        assert self._source is not None
+        present, served, _ = self._source
+        served = likely_served(plan, present, served)
+        self._prepared = (
+            (plan, served, config.lease_time_s),
+            summarise(plan, config.policy, served, config.lease_time_s),
+        )
 
     def update(self, served: frozenset[int], now: float) -> bool:
         """Rebuild this node's subnet list and return whether it changed. ``served``: the subnets with clients."""
@@ -60,14 +74,19 @@ class SubnetExchange(Component):
         source = (self._leases.plan, served, context.lease_time_s)
         if source == self._source:
             return False
-        self._source = source
-        own = self._own = summarise(self._leases.plan, context.config.policy, served, context.lease_time_s)
+        self._source, prepared = source, self._prepared
+        if prepared is not None and prepared[0] == source:
+            own = self._own = prepared[1]
+        else:
+            own = self._own = summarise(self._leases.plan, context.config.policy, served, context.lease_time_s)
+        if prepared is not None and prepared[0][0] is not source[0]:  # for this plan, links may yet come up
+            self._prepared = None
         self._keep(own)
         if own.digest == context.subnets_digest:
             return False
         context.subnets_digest, context.served_addresses = own.digest, own.served
         context.ever_served = AddressSet([*context.ever_served.spans, *own.served.spans])
-        has_grown = any(before.pool.gaps(first, last) for first, last in own.pool.spans)
+        has_grown = any(before.pool.gaps(first, last) for first, last in set(own.pool.spans) - set(before.pool.spans))
         for peer in self._peers:
             if has_subnets(peer) and peer.subnets_digest:
                 if peer.confirmed is None and (has_grown or peer.partner_address or len(self._peers) <= FEW_PEERS):

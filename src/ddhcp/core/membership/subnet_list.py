@@ -76,6 +76,18 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
     return found
 
 
+def likely_served(coming: AddressPlan, present: AddressPlan, served: frozenset[int]) -> frozenset[int]:
+    """Guess the scopes with clients under a coming plan: all but those of the subnets that have none at present."""
+    idle = {network for scope, network in _networks(present).items() if scope not in served}
+    return frozenset([scope for scope, network in _networks(coming).items() if network not in idle])
+
+
+def _networks(plan: AddressPlan) -> dict[int, Network | Prefix | None]:
+    """Return the network of each IPv4 subnet and IPv6 pool, by scope. Unlike a scope, a network outlasts an edit."""
+    scopes = [*plan.subnet_scopes(), *plan.scope_numbers[plan.ipv4_scopes :]]
+    return {x: plan.network_of(x) if x < plan.ipv4_scopes else plan.network6_of(x) for x in scopes}
+
+
 def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) -> list[SubnetEntry]:
     """List each IPv6 subnet under its tag, with a checksum of its delegated lengths as ``size``; then the slots."""
     slots, mask = plan.slots, plan.pool.block_size - 1
