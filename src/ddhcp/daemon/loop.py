@@ -191,7 +191,7 @@ class Loop:
         self._cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
         self._watch(addresses.fileno(), lambda now: addresses.refresh())
         self._config = config
-        config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
+        config.start(Runtime(node, tasks.run, self._activate_shared, log.write, self._on_shared_active))
         leases = LocalLeases(node, lambda lease: self._control_handler.api.host_names().configured(lease), boot_time)
         self._name_exchange = NameExchange(
             node,
@@ -210,7 +210,6 @@ class Loop:
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
         self._backoff_until = self._rebuild_at = self._survey_at = 0.0
-        self._has_new_policy = False
         self._components_at = math.inf  # their earliest deadline at the latest survey
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
@@ -441,7 +440,7 @@ class Loop:
     def _iterate(self) -> None:
         watched = self._selector.get_map()
         has_backlog = self._links.has_backlog
-        ready = self._wait(has_backlog or self._has_new_policy)
+        ready = self._wait(has_backlog)
         if self._request_queue is not None:
             self._request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
@@ -449,9 +448,6 @@ class Loop:
             # An earlier callback may have closed the descriptor, and its number may have been reused.
             if not position or watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
-        if self._has_new_policy:  # an interface may have waited for it, and the next request may ask for the status
-            self._has_new_policy = False
-            self._guard.run(self._links.rescan, boot_time())
         if has_backlog:
             self._guard.run(self._links.process_backlog, boot_time())
         self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
@@ -585,7 +581,9 @@ class Loop:
 
     def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
         self._reconfigure(settings, replace(config, keys=self._node.config.keys), boot_time())
-        self._has_new_policy = True
+
+    def _on_shared_active(self) -> None:
+        self._guard.run(self._links.rescan, boot_time())  # an interface may have waited for the configuration
 
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         if config.options != self._node.config.options:

@@ -50,6 +50,7 @@ class Runtime:
     background: Callable[[Callable[[], Any]], Deferred[Any]]  # runs a function in a thread
     activate: Callable[[Settings, NodeConfig], None]
     log: Callable[[int, str, dict[str, object]], None]
+    on_active: Callable[[], None] = lambda: None  # called after ``activate``, once ``effective`` is the new one
 
 
 @dataclass(frozen=True, slots=True)
@@ -298,6 +299,7 @@ class ConfigManager:
         if effective.local is before.local:
             self.runtime.activate(effective.settings, effective.config)
             self.effective = effective
+            self.runtime.on_active()
         else:  # a reload finished meanwhile
             self.effective = replace(before, shared=effective.shared, is_outdated=True)
             self.refresh()
