@@ -12,8 +12,10 @@ from hypothesis import strategies as st
 from ddhcp.console.errors import SettingsError
 from ddhcp.control_protocol import json_limits
 from ddhcp.control_protocol.json_limits import MAX_DEPTH, MAX_STRING, MAX_VALUES, count_values
+from ddhcp.core.policy import Policy
 from ddhcp.daemon.api.forms.text import value_of
-from ddhcp.daemon.process.memory import RECLAIM_AFTER_BYTES, Garbage
+from ddhcp.daemon.host_names import HostFinder
+from ddhcp.daemon.process.memory import RECLAIM_AFTER_BYTES, YOUNG_OBJECTS, Garbage
 from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.daemon.runtime.one_at_a_time import MAX_WAITING, OneAtATime
 from ddhcp.daemon.shared_config import document, edits, records
@@ -138,6 +140,30 @@ def test_an_old_cycle_is_collected_once_it_holds_much(make):
     left = weakref.ref(request)
     del request
     garbage.reclaim()
+    assert left() is None
+
+
+@pytest.fixture
+def no_automatic_collection():
+    gc.disable()
+    yield
+    gc.enable()
+
+
+def test_a_young_cycle_is_collected_without_a_look_at_old_objects(no_automatic_collection):
+    garbage, full_collections = Garbage(), gc.get_stats()[2]["collections"]
+    garbage.watch()
+    request = Deferred()
+    request.settle((request, [object() for _ in range(2 * YOUNG_OBJECTS)]))
+    left = weakref.ref(request)
+    del request
+    garbage.reclaim()
+    assert left() is None
+    assert gc.get_stats()[2]["collections"] == full_collections
+
+
+def test_the_finder_of_a_former_policy_is_freed_at_once(no_automatic_collection):
+    left = weakref.ref(HostFinder(Policy()))
     assert left() is None
 
 

@@ -18,8 +18,8 @@ _FIRST_IPV6 = 1 << 32
 _NO_SUBNET = ScopeNumber(-2)
 
 
-class HostFinder:
-    """Finds the reservation that applies to a client in the subnet of its address, of either family."""
+class _Subnets:
+    """Numbers the subnets of a policy. A method of the finder would make a cycle that keeps former policies alive."""
 
     def __init__(self, policy: Policy) -> None:
         self._slots = policy.slots
@@ -27,6 +27,21 @@ class HostFinder:
         self._subnet_count = len(policy.subnets)
         named = dict.fromkeys(network for host in policy.hosts.special for network in host.subnets)
         self._other_networks = [each for each in named if self._subnet_at(each.prefix) is None]  # those of interfaces
+
+    def scope_at(self, address: int) -> ScopeNumber:
+        if address >= _FIRST_IPV6:
+            number = self._slots.subnet_at(address) if self._slots is not None else None
+        elif (number := self._subnet_at(address)) is None:
+            others = enumerate(self._other_networks, self._subnet_count)
+            number = next((at for at, network in others if address in network), None)
+        return _NO_SUBNET if number is None else ScopeNumber(number)
+
+
+class HostFinder:
+    """Finds the reservation that applies to a client in the subnet of its address, of either family."""
+
+    def __init__(self, policy: Policy) -> None:
+        self._scope_at = _Subnets(policy).scope_at
         self._ipv4 = self._ipv6 = ReservationIndex(policy.hosts, self._scope_at)
         if policy.slots is not None:
             from ..core.clients.dhcp6.client_policy import reservation_index  # a DHCPv4 server does not load it
@@ -36,14 +51,6 @@ class HostFinder:
     def of(self, sent: Message, address: int, port: Mapping[int, bytes] | None = None) -> Reservation | None:
         """Return the reservation of the client that has ``address``, and has named itself as in ``sent``."""
         return (self._ipv4 if address < _FIRST_IPV6 else self._ipv6).of(sent, self._scope_at(address), port)
-
-    def _scope_at(self, address: int) -> ScopeNumber:
-        if address >= _FIRST_IPV6:
-            number = self._slots.subnet_at(address) if self._slots is not None else None
-        elif (number := self._subnet_at(address)) is None:
-            others = enumerate(self._other_networks, self._subnet_count)
-            number = next((at for at, network in others if address in network), None)
-        return _NO_SUBNET if number is None else ScopeNumber(number)
 
 
 class HostNames:

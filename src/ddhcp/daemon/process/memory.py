@@ -15,6 +15,7 @@ from ...system import libc
 GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
 RECLAIM_AFTER_BYTES = 32 << 20  # of growth; a full collection pauses the daemon, so it must be rare
 RECLAIM_AFTER_OBJECTS = 400_000  # about as much; they first fill the gaps that a collection has left, without growth
+YOUNG_OBJECTS = 100_000  # so many new ones are collected apart from the old, in a fraction of the time
 
 
 def settle_heap() -> None:
@@ -39,11 +40,13 @@ class Garbage:
     def __init__(self) -> None:
         self._least_bytes: int | None = None  # since the last collection
         self._objects = 0  # after it
+        self._least_objects = 0  # since the last collection of young objects
         self._lock = threading.Lock()  # or threads that start together would each collect
 
     def watch(self) -> None:
         """Measure growth from the present size."""
         self._least_bytes, self._objects = _resident_bytes(), sys.getallocatedblocks()
+        self._least_objects = self._objects
 
     def reclaim(self) -> None:
         """Collect if the process has grown much. Call from any thread, before work that may take much memory."""
@@ -56,9 +59,14 @@ class Garbage:
     def _collect_if_grown(self) -> None:
         if self._least_bytes is None:
             return
+        objects = sys.getallocatedblocks()
+        if objects - self._least_objects > YOUNG_OBJECTS:
+            gc.collect(1)
+            self._least_objects = objects = sys.getallocatedblocks()
+        self._least_objects = min(self._least_objects, objects)
         resident = _resident_bytes()
         self._least_bytes = min(self._least_bytes, resident)
-        new_objects = sys.getallocatedblocks() - self._objects
+        new_objects = objects - self._objects
         if resident - self._least_bytes > RECLAIM_AFTER_BYTES or new_objects > RECLAIM_AFTER_OBJECTS:
             gc.collect()
             _trim()
