@@ -61,7 +61,7 @@ class Judgement:
 
     def count(self, *states: str) -> int:
         """Return the number of servers in these states."""
-        return sum(server.state in states for server in self.servers)
+        return len([server for server in self.servers if server.state in states])
 
     @property
     def state(self) -> str:
@@ -248,6 +248,7 @@ class SubnetRedundancy:
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
         last = [x for peer, x in self._evidence.latest.items() if not partners.get(peer, True) and peer not in reports]
         found = {subnet.network: Judgement(subnet) for subnet in subnets}
+        names = {peer: node_name(node, peer or inspect.address) for peer in (NO_PEER, *partners, *others)}
         for subnet in subnets:
             if subnet.key is None:
                 continue
@@ -259,7 +260,7 @@ class SubnetRedundancy:
             if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
                 servers += [NO_PEER, *partners]
             for peer in list(dict.fromkeys([NO_PEER, *partners, *servers]))[:MAX_SERVERS]:
-                name = node_name(node, peer or inspect.address)
+                name = names[peer]
                 if not partners.get(peer, True):
                     server = Server(name, ABSENT)
                 elif peer not in servers:
