@@ -335,7 +335,7 @@ class Associations(Component):
     def _on_reply(self, transaction: Transaction, now: float) -> None:
         if transaction.commits:
             self._end_replaced(transaction, now)
-        elif self._is_retransmitted(transaction):
+        elif any(each.status is not None for each in transaction.associations) and self._is_retransmitted(transaction):
             self._withdraw_partial_offers(transaction)
 
     def _is_retransmitted(self, transaction: Transaction) -> bool:
@@ -346,8 +346,6 @@ class Associations(Component):
 
     def _withdraw_partial_offers(self, transaction: Transaction) -> None:
         """Set nothing aside for a client that keeps soliciting while an IA gets nothing, as many routers do."""
-        if all(each.status is None for each in transaction.associations):
-            return
         for each in transaction.associations:
             offer = self._leases.at(each.slot) if each.slot else None
             if offer is not None and offer.state is OFFERED and has_hardware(offer, each.chaddr):

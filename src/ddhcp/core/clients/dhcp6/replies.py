@@ -52,6 +52,7 @@ class Replies6(Component):
         """Answer a Solicit, Request, Renew or Rebind with the IAs that have been decided."""
         request, client = transaction.request, transaction.client
         ias: list[Ia] = []
+        given: list[tuple[Association, IaLease]] = []
         bound = [each for each in transaction.associations if each.slot]
         t1_s = t2_s = INFINITE_LEASE_S if bound else UNSERVED_RETRY_S  # for a client with only deprecated addresses
         for each in transaction.associations:
@@ -59,6 +60,7 @@ class Replies6(Component):
             if each.slot:
                 terms = self._policies.terms_of(client, each.pool)
                 leases.append(self._lease(each, terms, now))
+                given.append((each, leases[0]))
                 timers = _timers_s(terms, leases[0])
                 t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
             if each.withdrawn:
@@ -88,8 +90,8 @@ class Replies6(Component):
         if request.kind == c.SOLICIT:
             options[c.OPT_RAPID_COMMIT] = b""
         self._send(transaction, c.REPLY, ias, options, granted=bound)
-        for each in bound:
-            self._report(transaction, each)
+        for each, lease in given:
+            self._report(transaction, each, lease)
 
     def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
         assert self._leases.plan.slots is not None
@@ -104,10 +106,8 @@ class Replies6(Component):
             preferred_s = min(preferred_s, limits_s[0])
         return IaLease(address, run.length, min(valid_s, preferred_s), valid_s)
 
-    def _report(self, transaction: Transaction, association: Association) -> None:
-        assert self._leases.plan.slots is not None
-        address, length = self._leases.plan.slots.leased_at(association.slot)
-        text = lease_text(address, length)
+    def _report(self, transaction: Transaction, association: Association, lease: IaLease) -> None:
+        text = lease_text(lease.address, lease.length)
         fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
         self._context.effects.append(RunHook(("lease6", text, str(fields["mac"]), str(fields["duid"]))))
         fields["seconds"], fields["link"] = association.lease_s, transaction.event.link
