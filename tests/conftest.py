@@ -26,6 +26,7 @@ WITHOUT_NAMESPACES = {
     )
 }  # fmt: skip
 
+gc.set_threshold(20_000, 10, 10)  # with the default, collections take almost a tenth of the time
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
 hypothesis.settings.load_profile("busy-machine")
 

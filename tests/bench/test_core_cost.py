@@ -34,6 +34,7 @@ def test_all_combinations_of_pool_block_size_and_peers_are_measured() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_an_exhausted_pool_raises() -> None:
     timed_node = TimedNode(POOL, 0, 1000)
     with pytest.raises(RuntimeError, match="claims no blocks"):

@@ -22,6 +22,7 @@ from support.swarm_helpers import (
 from support.virtual_swarm import VirtualSwarm
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.binary(max_size=400), st.booleans())
 def test_arbitrary_peer_datagrams_raise_no_exception(data: bytes, is_multicast: bool) -> None:

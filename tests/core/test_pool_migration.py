@@ -46,6 +46,7 @@ def lease(swarm: VirtualSwarm, number: int, client: int) -> int | None:
     return None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pool", POOLS)
 @pytest.mark.parametrize("seed", range(4))
 def test_a_rolling_pool_change_causes_no_duplicates(pool: Pool, seed: int) -> None:

@@ -104,6 +104,7 @@ def test_unrecognised_response_is_rejected(parser: Parser, text: str) -> None:
         parser(text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("parser", PARSERS)
 @given(text=st.text(max_size=200) | st.from_regex(r"([a-z0-9./:\t -]{0,40}\n){0,6}", fullmatch=True))
 def test_arbitrary_text_raises_nothing_but_value_errors(parser: Parser, text: str) -> None:

@@ -40,6 +40,7 @@ def test_each_destination_gets_the_message_or_has_its_own_error():
     assert (posted["/"]["topic"], posted["/"]["message"]) == ("alarms", MESSAGE.body)
 
 
+@pytest.mark.slow
 def test_mail_and_chat_over_tls_trust_what_the_system_trusts(tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

@@ -71,6 +71,7 @@ def site(tmp_path, monkeypatch):
     return made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "away_s"), [("kill", 60), ("stop", 60), ("kill", 4000)])
 def test_a_lost_partner_yields_one_message_and_its_return_another(site, how, away_s):
     assert site.wait(60) == []
@@ -134,6 +135,7 @@ def test_a_failed_delivery_is_shown_and_retried(site):
     assert site.inbox[MAIL] == site.inbox[PHONE][:1]
 
 
+@pytest.mark.slow
 def test_flapping_is_bounded_and_delays_no_other_finding(site):
     for error in ["full", None] * 10:
         site.hosts[0].store_error = error

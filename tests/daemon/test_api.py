@@ -488,6 +488,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(
     command=st.sampled_from(
         ["status", "blocks", "map", "leases", "peers", "events", "explain", "release", "set-option"]

@@ -173,6 +173,7 @@ def test_no_version_freezes_the_configuration(cluster: Cluster, ahead: int, is_s
     assert [reserved(host) for host in cluster.hosts] == [{PRINTER: "10.0.3.8"}] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["{", "null", "{}", "[1, 2, 3]", '["a", "b", {"k": [1, 2]}]', "[" * 9999, "1e999"])
 @pytest.mark.parametrize("key", ["change 1", f"label {PHONE}", "dhcp.lease-time", "options.x", "subnet x", "deny x\n["])
 def test_a_malformed_record_stops_no_command(cluster: Cluster, key: str, value: str) -> None:

@@ -101,6 +101,7 @@ def test_replies_are_released_in_order_after_their_commit(tmp_path: Path, writer
     committer.close()
 
 
+@pytest.mark.slow
 def test_a_locked_database_withholds_answers_and_the_next_commit_writes_their_rows(
     tmp_path: Path, writer: type[Writer]
 ) -> None:

@@ -216,6 +216,7 @@ def test_the_table_has_both_families_and_csv_has_what_is_asked_for(lan):
     assert leased(own + copies) == lan.held6
 
 
+@pytest.mark.slow
 def test_leases_are_found_by_any_spelling(lan):
     server, duid, (host, delegated) = lan.servers[1], lan.router.duid, lan.router.held
     for subject, wanted in {

@@ -115,6 +115,7 @@ def host_index(index: HostIndex) -> object:
     return {claim: sorted(keys) for claim, keys in index.claimants.items()}, index.listed, index.context
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_change_has_the_result_of_a_full_rebuild(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rng, node, rebuilder = random.Random(seed), started(tmp_path / "store"), started(None)

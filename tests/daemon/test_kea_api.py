@@ -241,6 +241,7 @@ KEYS = "subnet-id ip-address identifier-type identifier from limit subnets hostn
 HOST = st.dictionaries(st.sampled_from([*NODE, "option-data", "server-hostname"]), VALUES, max_size=2)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.sampled_from([*READING, *CHANGING]), st.dictionaries(st.sampled_from(KEYS.split()), VALUES), HOST)
 def test_any_arguments_get_a_result(kea, command, arguments, host):

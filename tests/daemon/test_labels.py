@@ -82,6 +82,7 @@ def test_a_bad_label_is_refused_at_its_line(cluster, line, message):
     assert (problem["line"], message in problem["message"]) == (2, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "path", "body"),
     [

@@ -57,6 +57,7 @@ def running(server: Server) -> dict[str, Any]:
     return {row["hostname"]: row for row in server.json("leases", "-4")["clients"] if row["state"] == "leased"}
 
 
+@pytest.mark.slow
 def test_keas_api_shows_and_finds_each_identity_on_both_servers(lan: LivedInLan) -> None:
     for server in lan.servers:
         for name in KINDS:
@@ -108,6 +109,7 @@ def test_each_identifier_finds_its_device(lan: LivedInLan) -> None:
     assert "no lease" in server.ctl("release", "id:zz", status=2)
 
 
+@pytest.mark.slow
 def test_label_reserve_and_release_act_on_the_named_device_alone(lan: LivedInLan) -> None:
     server = lan.servers[0]
     assert "reserve it first" in server.ctl("label", "compute", "rack 1", status=2)

@@ -412,6 +412,7 @@ def memo(data: bytes, *, is_trusted: bool = True) -> f.HeardMemo:
     return f.HeardMemo(source=bytes(16), data=data, is_trusted=is_trusted)
 
 
+@pytest.mark.slow
 def test_a_peer_fetches_all_pages_although_every_other_message_is_lost(daemon: Daemon) -> None:
     names = {f"{number}".ljust(63, "x") for number in range(15)}
     for number, name in enumerate(names, 1):

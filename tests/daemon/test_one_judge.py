@@ -114,6 +114,7 @@ class Server:
         assert self.manager.shared.values == theirs.values
 
 
+@pytest.mark.slow
 @settings(derandomize=True, max_examples=30, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(["reload", "edit", "hear_partner"]), FILES), min_size=3, max_size=6))
 @example([("edit", RELAYED), ("reload", IN_RELAYED), ("edit", HOME), ("hear_partner", HOME), ("hear_partner", "")])

@@ -136,6 +136,7 @@ def test_a_restarted_survivor_serves_its_partners_blocks_at_once(survivor: int, 
     assert [peer["node_id"] for peer in Host(lan, survivor).ask("peers")["peers"]] == [f"02000000010{1 - survivor}0000"]
 
 
+@pytest.mark.slow
 def test_status_shows_the_lease_time_cap_while_a_classic_node_is_present(capsys: pytest.CaptureFixture[str]) -> None:
     day_s = 86400
     lan = VirtualLan(lease_time_s=day_s)

@@ -45,6 +45,7 @@ def replaced(tmp_path, monkeypatch):
         yield join_after
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "crash"])
 def test_the_new_server_stands_in_for_the_survivor_before_the_old_one_is_retired(replaced, end):
     lan = replaced(end)
@@ -55,6 +56,7 @@ def test_the_new_server_stands_in_for_the_survivor_before_the_old_one_is_retired
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 def test_the_old_server_may_return_beside_the_new_one(replaced):
     lan = replaced("crash")
     lan.kill(SURVIVOR)
@@ -65,6 +67,7 @@ def test_the_old_server_may_return_beside_the_new_one(replaced):
     assert 0 not in lan.renew(list(lan.held))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("end", "name"), [("stop", "attic"), ("crash", "10.0.0.2"), ("peer-down", "attic")])
 def test_the_new_server_retires_the_old_one_by_name(replaced, end, name):
     lan = replaced(end)

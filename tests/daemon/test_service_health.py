@@ -121,6 +121,7 @@ def test_mesh_nodes_may_have_their_own_lease_times():
     assert problems(mesh) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_leases_are_counted_once_after_their_nodes_died(seed):
     mesh = Mesh(5, seed=seed, pool=Pool(0x0A000000, 25, 4), lease_time_s=HALF_DAY_S)

@@ -374,6 +374,7 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
         load(Path("/dev/zero"))
 
 
+@pytest.mark.slow
 def test_the_error_list_is_truncated() -> None:
     lines = refused("\n".join(f"wrong{n} = 1" for n in range(1000)))
     assert len(lines) == 51

@@ -43,6 +43,7 @@ def test_the_survivor_cannot(pair, how):
     assert not is_stop_harmless(pair)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_lost_store", [False, True])
 def test_the_first_yes_after_the_partners_restart_holds(pair, has_lost_store):
     pair.kill(1)

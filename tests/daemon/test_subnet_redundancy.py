@@ -70,6 +70,7 @@ def discover(lan, to, times=1, **fields):
         lan.pass_time(2)
 
 
+@pytest.mark.slow
 def test_a_subnet_is_unproven_until_a_client_reaches_both_and_again_a_day_later(lan):
     compare(lan)
     assert judged(lan, LAN)["state"] == "unproven"
@@ -388,6 +389,7 @@ def test_the_check_names_a_router_outside_its_subnet(lan, router, is_found):
     assert ("router-outside-subnet" in [each["name"] for each in lan.servers[0].ask("check")["findings"]]) == is_found
 
 
+@pytest.mark.slow
 def test_a_server_counts_only_with_free_addresses_of_its_own(lan):
     """A server that has lost its store gets none until the leases that it may have granted have ended."""
     lan.arrive(70)
@@ -407,6 +409,7 @@ def test_a_server_counts_only_with_free_addresses_of_its_own(lan):
     assert judged(lan, LAN)["state"] == "redundant"
 
 
+@pytest.mark.slow
 def test_a_full_subnet_is_still_redundant(lan):
     lan.arrive(200)
     for _ in range(3):
@@ -488,6 +491,7 @@ def test_a_server_reports_that_a_client_has_its_address(lan):
 JSON = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3), st.lists)
 
 
+@pytest.mark.slow
 @given(st.binary() | JSON.map(lambda value: zlib.compress(json.dumps(value).encode())))
 def test_a_malformed_report_is_dropped(data):
     found = reports.unpack(reports.Report, data)

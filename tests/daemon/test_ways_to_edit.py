@@ -91,6 +91,7 @@ def test_a_global_range_moves_that_of_its_subnet(network, attic):
     assert "ranges" not in tomllib.loads(attic.ask("config-show")["toml"])["dhcp"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "warning"),
     [

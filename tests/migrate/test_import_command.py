@@ -184,6 +184,7 @@ def is_valid(read: Callable[[ImportModel], None]) -> None:
     command._config(parse(text.encode(), "ddhcp.toml"))
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(st.tuples(st.sampled_from(DNSMASQ_KEYS), st.lists(st.sampled_from(VALUES), max_size=5)), max_size=12))
 def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[str]]]) -> None:
@@ -213,6 +214,7 @@ json_values = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.dictionaries(st.sampled_from(KEA_KEYS), json_values, max_size=8))
 def test_any_settings_of_kea_make_a_valid_file(document: dict[str, object]) -> None:

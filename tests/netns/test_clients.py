@@ -134,6 +134,7 @@ def assert_checksums_are_right(packet: Ether) -> None:
     assert (packet[IP].chksum, packet[UDP].chksum) == (again[IP].chksum, again[UDP].chksum)
 
 
+@pytest.mark.slow
 def test_clients_renew_by_unicast(make_mesh: Callable[[int], Mesh]) -> None:
     """udhcpc is signalled to renew, because its shortest lease is two minutes."""
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
@@ -188,6 +189,7 @@ def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int]
         assert [p[BOOTP].ciaddr for p in broadcast][:1] == [addresses[client]]
 
 
+@pytest.mark.slow
 @every_program
 def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     """dhclient and dhcpcd use INIT-REBOOT. udhcpc sends the address given by -r in a DISCOVER."""

@@ -118,6 +118,7 @@ def receives_a_claim(node: Node) -> Callable[[], bool]:
     return lambda: node.statistics()["mcast.recv_updateclaim"] > before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(2)
@@ -152,6 +153,7 @@ def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Me
     assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address, "the owner is reachable again"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
@@ -171,6 +173,7 @@ def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Me
     assert mesh.nodes[0].running
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["down", "missing"])
 def test_the_daemon_waits_for_a_missing_server_link(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)

@@ -131,6 +131,7 @@ def reader(site: Site) -> Iterator[None]:
         yield
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reader")
 def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
     filler = fill(site.disk)

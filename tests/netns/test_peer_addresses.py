@@ -79,6 +79,7 @@ def relay(mesh: Mesh, sites: Sites) -> Iterator[None]:
             process.kill()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_ipv6", [False, True])
 def test_a_routed_pair_needs_one_address_and_survives_a_kill(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, has_ipv6: bool

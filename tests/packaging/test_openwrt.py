@@ -129,6 +129,7 @@ def run_on(router: Path, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=router, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["ddhcp", "ddhcpctl"])
 def test_packaged_files_run_with_only_the_standard_library(program: str, router: Path) -> None:
     shown = run_on(router, f"bin/{program}", "--help")
@@ -136,6 +137,7 @@ def test_packaged_files_run_with_only_the_standard_library(program: str, router:
     assert shown.stdout.startswith(f"usage: {program} ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "cure"),
     [

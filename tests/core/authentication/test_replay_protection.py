@@ -37,6 +37,7 @@ def intercept_announcement(swarm: VirtualSwarm, sender: int = 0, receiver: int =
     return log[-1][1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("age_s", [OLD_S, 60.0, 3600.0, 100_000.0])
 @pytest.mark.parametrize("others", [0, 2])
 def test_a_delayed_message_from_a_stopped_sender_is_rejected(age_s: float, others: int) -> None:

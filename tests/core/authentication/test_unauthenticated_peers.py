@@ -198,6 +198,7 @@ def test_the_cases_cover_every_message_type() -> None:
     assert {name.split()[0] for name in CASES} == kinds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_an_unauthenticated_message_changes_no_protected_state(name: str) -> None:
     pair = KeyedPair()

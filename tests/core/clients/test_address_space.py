@@ -175,6 +175,7 @@ def test_nodes_with_different_home_prefixes_share_a_subnet(key: Key | None) -> N
     assert answer(swarm, 1, request(0, ciaddr=bound[0])).yiaddr == bound[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("other", "words"),
     [

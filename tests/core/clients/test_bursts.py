@@ -142,6 +142,7 @@ def test_no_address_is_probed_during_a_claim_unless_new_ones_are_probed(probe):
     assert site.probes == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_subnet", [False, True])
 def test_a_sustained_burst_is_soon_served_without_delay_and_probes_are_paced(is_subnet):
     site = Site(is_subnet=is_subnet)

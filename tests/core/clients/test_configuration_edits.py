@@ -138,6 +138,7 @@ def random_policy(rng, held):
     return policy, {client: allowed(client) for client in CLIENTS}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 2])
 @pytest.mark.parametrize("seed", range(6))
 def test_after_any_edit_a_client_has_a_valid_address_after_one_refusal_at_most(servers, seed):

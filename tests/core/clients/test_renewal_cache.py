@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import count
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.strategies import DrawFn
@@ -78,6 +79,7 @@ class _Runner:
         return segment.effects[before:]
 
 
+@pytest.mark.slow
 @settings(max_examples=80, deadline=None)
 @given(_step_lists())
 def test_cached_and_uncached_renewals_have_the_same_effects(

@@ -51,6 +51,7 @@ def test_clients_move_to_a_new_prefix_and_the_old_one_runs_out(servers):
     assert len({client.held[0] for client in clients}) == len(clients)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead_for_s", [0, 20, 7200])
 @pytest.mark.parametrize("dead", [0, 1])
 def test_clients_follow_while_one_server_is_dead_and_keep_their_addresses_when_it_returns(dead, dead_for_s):
@@ -192,6 +193,7 @@ def test_an_edit_a_restart_and_a_flap_change_no_address():
     assert client.renew() == held, "the same prefix, written out"
 
 
+@pytest.mark.slow
 def test_any_number_of_prefixes_leaves_little_behind():
     lan = FollowingLan(2)
     client = lan.client(kinds=[NA])

@@ -145,6 +145,7 @@ def test_only_the_holder_of_a_lease_has_priority():
     assert [lan.nodes[0].is_known(datagram(each)) for each in renewals] == [True, False]
 
 
+@pytest.mark.slow
 def test_waiting_solicits_take_little_memory(monkeypatch):
     monkeypatch.setattr(transactions, "MAX_OPEN_BYTES", 1 << 15)
     lan = make_lan(replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::100"),)))

@@ -41,6 +41,7 @@ def test_a_delegation_lasts_as_long_as_the_providers_prefix():
     assert problems(lan) == "[]"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("site", range(2, 8))
 @pytest.mark.parametrize("dead", [0, 1])
 def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_returns(dead, site):

@@ -89,6 +89,7 @@ def assert_disjoint(held):
     assert not any(one.overlaps(other) for one, other in pairwise(found))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_ipv4", "ending"), [(True, "stop"), (False, "kill")])
 def test_leases_are_replicated_throughout_an_upgrade(release, tmp_path, has_ipv4, ending):
     lan = ReleasedPair(release, tmp_path, has_ipv4=has_ipv4)
@@ -130,6 +131,7 @@ def test_either_server_may_die_between_the_two_upgrades(release, tmp_path, dead)
     assert_disjoint(held | newcomers)
 
 
+@pytest.mark.slow
 def test_pools_that_shared_their_slots_keep_their_clients_and_grow_with_the_last_upgrade(release, tmp_path):
     pools = {"2001:db8:a:89::": "2001:db8:ab00::/40", "2001:db8:a:79::": "2001:db8:2400::/40"}
     firsts = [slot_of(prefix(pool).first, 56) & LOW_HALF for pool in pools.values()]

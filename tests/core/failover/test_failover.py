@@ -65,6 +65,7 @@ def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s)
     assert health(lan, b) == (8, ["down"] if lease_s < FORGOTTEN_AFTER_S else [])
 
 
+@pytest.mark.slow
 @either
 @pytest.mark.parametrize("has_carrier", [True, False])
 def test_the_survivor_serves_after_its_own_restart(a, b, has_carrier):
@@ -192,6 +193,7 @@ def test_a_server_that_was_declared_down_returns_with_its_old_disk(a, b):
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("splits_lan", [True, False], ids=["never", "heard on the LAN"])
 def test_a_long_partition_gives_no_duplicate(splits_lan):
     lan, clients = pair(10, peer_down_after_s=NEVER if splits_lan else None)
@@ -266,6 +268,7 @@ def test_a_server_that_cannot_commit_does_not_offer():
     assert lan.arrive(1, at=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keeps_disk", [True, False], ids=["new interface", "new machine"])
 def test_a_server_with_another_address_takes_the_place_of_the_old_one(keeps_disk):
     lan, clients = pair(30)

@@ -52,6 +52,7 @@ def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves
     assert lan.keep_renewing(staying, 1.2 * LONG_S, at=a) == {LONG_S}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(lan, a, restarts):
     staying = lan.arrive(10)
@@ -102,6 +103,7 @@ def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbea
     assert lan.renew(staying, at=a) == {5 * LONG_S}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noticed_s", [0, 60])
 def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a, noticed_s):
     staying = lan.arrive(10, at=a)
@@ -174,6 +176,7 @@ def test_both_stop_at_once_and_return_without_their_sync_link(lan, a, off_s):
     assert len(lan.arrive(SIZE)) >= SIZE - 10 - KEPT
 
 
+@pytest.mark.slow
 def test_a_server_that_was_declared_down_returns_without_its_sync_link(lan, a):
     staying = lan.arrive(10, at=a)
     take_over(lan, a, 1 - a)
@@ -254,6 +257,7 @@ def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresse
     assert not lan.arrive(1, at=a)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("history", ["never seen", "released", "leased since"])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_reservation_that_ends_while_the_partner_is_stopped_is_leased_once(lan, a, history, restarts):
@@ -300,6 +304,7 @@ def test_an_ended_reservation_is_free_once_the_partner_knows(lan, a):
     assert fills_the_range(lan, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_heard", [False, True], ids=["dead", "sync link cut"])
 def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
     lan.arrive(6)

@@ -143,6 +143,7 @@ def test_a_server_is_stopped_while_its_partner_cannot_commit(lan, a, lease_s):
     assert len(lan.arrive(10)) == 10
 
 
+@pytest.mark.slow
 @every_setup
 def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(lan, a, lease_s):
     old = lan.arrive(10)
@@ -175,6 +176,7 @@ def test_one_of_three_stops_and_then_another(lan, a, lease_s):
 # --- a long absence ---------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_setup
 def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, lease_s):
     early = {lan.held[client] for client in lan.arrive(4)}
@@ -208,6 +210,7 @@ def test_a_server_that_returns_alone_renews_at_once_and_allocates_within_two_min
     assert len(lan.arrive(5)) == 5
 
 
+@pytest.mark.slow
 @every_setup
 def test_a_power_cut_of_both_costs_no_wait_once_both_are_back(lan, a, lease_s):
     staying = lan.arrive(6)
@@ -298,6 +301,7 @@ def test_both_disks_fill_and_leases_are_still_renewed(lan, a):
 # --- partitions -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_setup
 def test_the_repair_of_a_long_partition_causes_no_wait(lan, a, lease_s):
     staying = lan.arrive(10)

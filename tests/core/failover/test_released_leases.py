@@ -266,6 +266,7 @@ def test_a_member_that_passes_on_a_suspended_servers_lease_does_not_undo_a_relea
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40))
 def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_lease(seed):
     lan = VirtualLan(3, seed=seed, lease_time_s=300)
@@ -341,6 +342,7 @@ def released_during_a_stop(servers=2):
     return lan, client
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stopped_s", [0, LEASE_S / 2])
 @pytest.mark.parametrize("servers", [2, 3])
 def test_an_address_released_during_a_clean_stop_is_free_once_the_partner_is_back(servers, stopped_s):
@@ -350,6 +352,7 @@ def test_an_address_released_during_a_clean_stop_is_free_once_the_partner_is_bac
     assert len(lan.arrive(126)) == 126
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_carrier", "crashes"), [(True, False), (True, True), (False, True)])
 def test_a_release_during_a_clean_stop_frees_nothing_if_the_partner_has_served_the_client_alone(has_carrier, crashes):
     lan, client = released_during_a_stop()

@@ -75,6 +75,7 @@ def test_unexpired_bindings_in_own_blocks_are_restored(rows: list[StoredLease]) 
     assert table.free_count == sum(table.binding(address) is None for address in addresses)
 
 
+@pytest.mark.slow
 @given(rows=ROWS)
 def test_a_snapshot_restores_the_same_leases(rows: list[StoredLease]) -> None:
     node, disk = with_rows(rows), Disk()

@@ -67,6 +67,7 @@ def test_a_resumed_node_does_not_allocate_from_blocks_that_peers_took_over(is_no
     assert bool(swarm.duplicates) is not is_notified
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suspended", [(0,), (0, 1, 2)], ids=["one", "three together"])
 def test_nodes_resumed_into_a_partition_cause_no_duplicates(suspended: tuple[int, ...]) -> None:
     """The peers claimed blocks without the suspended nodes' consent."""

@@ -67,6 +67,7 @@ def test_a_server_with_a_corrupt_store_neither_allocates_nor_refuses_until_its_p
     assert "forgotten" not in lan.waits(0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quiet_s", [0, 1000])
 @pytest.mark.parametrize("evidence", ["damage", "named peer", "beacon"])
 def test_a_server_that_has_forgotten_leaves_new_clients_to_a_partner_for_as_long_as_that_serves(evidence, quiet_s):
@@ -104,6 +105,7 @@ def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_h
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - len(clients)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("then", ["", "restart", "verdict, restart"])
 @pytest.mark.parametrize("end", ["time", "repair"])
 def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_partner(then, end):

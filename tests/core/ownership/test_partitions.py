@@ -81,6 +81,7 @@ def try_lease(swarm: VirtualSwarm, node: int, client: int) -> None:
         swarm.client_sends(node, message(c.REQUEST, client, o50=offer.yiaddr, o54=0x0A000001))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "partition_s"), list(enumerate([1.5, 3.0, 4.5, 6.0, 7.5, 9.0, 10.5])))
 def test_healing_during_an_inquiry_causes_no_duplicate_claims(seed: int, partition_s: float) -> None:
     """The reconnected peer missed the earlier inquiries."""

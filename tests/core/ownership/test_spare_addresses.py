@@ -30,6 +30,7 @@ def own_blocks(swarm: VirtualSwarm, number: int = 0) -> int:
     return swarm.nodes[number].statistics()["ddhcp.blocks.ours"]
 
 
+@pytest.mark.slow
 def test_a_burst_at_an_empty_node_is_served_in_one_round_of_claiming() -> None:
     """5,000 clients get offers within the tentative timeout plus 1 s, without retransmitting."""
     config = NodeConfig(

@@ -41,6 +41,7 @@ def message(kind: str, number: int, target: int) -> Message:
 KINDS = ("discover", "selecting", "rebooting", "renewing", "without address", "decline", "release", "inform")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_existing_clients_keep_their_addresses_during_a_flood(kind: str) -> None:
     segment = Segment(Policy(rapid_commit=True), pool=SMALL, lease_time_s=LEASE_S)

@@ -284,6 +284,7 @@ def test_an_unleased_reserved_address_is_obtained_from_the_block_owner() -> None
     assert swarm.answers[-1].message.message_type == c.ACK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jitter_s", [0.001, 0.1])
 def test_a_host_gets_a_new_reservation_whichever_starting_node_wins_its_block(jitter_s: float) -> None:
     """The host's node sets the address aside, and loses the block before it can send the offer."""
