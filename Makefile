@@ -12,6 +12,7 @@ FLOOD_TEST := tests/netns/test_client_flood.py
 MODEL_TESTS := tests/model tests/sim
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
+ON_COMPILED := -o pythonpath="build/compiled tests"
 # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,LOGNAME=$(shell id -un) unshare --map-root-user --net --mount)
 SOAK_ARGS ?=
@@ -144,9 +145,12 @@ test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds or W
 	@tools/unpack test
 	@$(BIN)/python -m pytest tests/emulated $(PYTEST_ARGS)
 
-test-models: venv-dev
+# The compiled core plays long simulations in less than half the time. The quick ones run on the sources.
+test-models: compiled
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) -m slow $(MODEL_TESTS) $(PYTEST_ARGS)
+	@PYTHONPATH=$(CURDIR)/build/compiled $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
+		$(MODEL_TESTS) $(PYTEST_ARGS)
+	@$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(PYTEST_ARGS)
 
 test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp
 	@tools/unpack test slow
@@ -168,7 +172,7 @@ test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newe
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow
 	@# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
-	@$(PYTEST) -n $(JOBS) -o pythonpath="build/compiled tests" $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
+	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
 		-m "not interpreted" tests/core tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation

@@ -19,6 +19,7 @@ from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
 
 PACKAGE = Path(ddhcp.__file__).parent
+pytestmark = pytest.mark.interpreted  # a compiled package cannot be loaded under another name
 
 
 @pytest.mark.slow
