@@ -103,6 +103,8 @@ class Absences(Component):
         if self._standing.has_forgotten(now) or (now < self._empty_until and not self._peers.partners):
             self._was_called = True
             self.on_unknown_partner(now)
+        if not self._peers:  # the sender looks for this machine's predecessor, and may multicast nothing for hours
+            self._discovery.discover_again(now)
 
     def on_peers_named(self, now: float) -> None:
         """Wait once for the peers that the configuration names, if the store is empty."""

@@ -66,6 +66,11 @@ class PeerDiscovery(Component):
         self._peers.older.expect_replies(now + ANSWERED_WITHIN_S)
         self._multicast(self._hello(wants_answer=True), now)
 
+    def discover_again(self, now: float) -> None:
+        """Repeat the discovery, unless replies to the last one may still come."""
+        if self._context.link_up and now >= self._discovery_at + ANSWERED_WITHIN_S:
+            self.discover_peers(now)
+
     def greet(self, locators: list[bytes]) -> None:
         """Send a HELLO message to routed addresses, to which any node there replies."""
         if locators:
