@@ -202,3 +202,33 @@ def test_a_server_that_has_served_since_its_handover_still_waits_after_losing_it
     lan.partition(False)
     lan.start_empty(1)
     assert "lost-store" in lan.waits(1)
+
+
+def with_a_retired_partner():
+    lan = FaultyLan()
+    lan.arrive(5)
+    lan.kill(1)
+    lan.run_for(30)
+    lan.feed(0, e.RetirePeer(lan.nodes[1].inspect.address))
+    lan.run_for(2 * LEASE_S)
+    return lan
+
+
+def test_a_retired_server_that_returns_unheard_leaves_new_clients_alone():
+    lan = with_a_retired_partner()
+    lan.deafen(0)
+    lan.start(1)
+    lan.run_for(200)
+    assert lan.arrive(5, at=1) == []
+    assert len(lan.arrive(5, at=0)) == 5
+
+
+def test_the_replacement_of_a_retired_server_gets_no_more_beacons():
+    lan = with_a_retired_partner()
+    lan.start_empty(1)
+    lan.run_for(30)
+    beacons = []
+    lan._on_beacon = beacons.append
+    lan.run_for(LEASE_S)
+    assert beacons == []
+    assert len(lan.arrive(5, at=1)) == 5

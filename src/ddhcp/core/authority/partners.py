@@ -209,9 +209,9 @@ class Partners(Component):
 
     def serves_in_place(self, peer: Peer, now: float) -> bool:
         """Return whether a running partner has declared this node down and does not hear it, so it cannot yield."""
-        if peer.takeover_rank == AFTER_RETIREMENT:  # it sends no more beacons, but still announces its claims
-            silent_s = now - self._last_sign_at(peer)
-            return peer.is_unreachable and not peer.is_down and silent_s < self._context.claim_lifetime_s
+        if peer.takeover_rank == AFTER_RETIREMENT:  # after a restart it sends no beacons, but announces its claims
+            is_heard = peer.last_sign_at > max(self._context.started_at, now - self._context.claim_lifetime_s)
+            return is_heard and peer.is_unreachable and not peer.is_down
         return now < peer.takeover_told_at + MISSED_BEACONS * self._context.config.heartbeat_s
 
     def is_on_client_link(self, peer: Peer, now: float) -> bool:

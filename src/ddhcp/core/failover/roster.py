@@ -119,7 +119,7 @@ class RosterExchange(Component):
             ):
                 remain = True
                 continue
-            self._detector.forget(peer)
+            self._detector.remove_retired(peer)
             self._channels.close(peer)
             self._peers.remove(peer)
             self._context.transport.forget(node)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import math
+from dataclasses import replace
 from typing import Final
 
 from ...dhcp.constants import BROADCAST_MAC, SERVER_PORT
@@ -57,6 +58,7 @@ class FailureDetector(Component):
         self._partners = partners
         self._links: dict[str, ClientLink] = {}
         self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}
+        self._removed: Peer | None = None  # the last retired partner, once it has left the tables
         self._listening_since = math.inf
         self._check_at = math.inf
 
@@ -193,6 +195,12 @@ class FailureDetector(Component):
         self._served.pop(peer.address, None)
         self._set_partner(peer, NO_ADDRESS)
 
+    def remove_retired(self, peer: Peer) -> None:
+        """Forget a retired peer. A partner still gets beacons, since it may return unheard."""
+        if peer.partner_address:
+            self._removed = replace(peer)
+        self.forget(peer)
+
     def on_beacon(self, data: bytes, now: float) -> None:
         """Note that a failover partner is alive on a client link."""
         peer = self._peers.partners.get(beacon_sender(data))
@@ -226,7 +234,8 @@ class FailureDetector(Component):
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
         if any(peer.last_sign_at < other.last_sign_at for other in sharing):
             return
-        rank = bytes((self._partners.rank(peer),)) if takes_handovers(peer) else b""
+        rank = _RETIRED if peer is self._removed else bytes((self._partners.rank(peer),))
+        rank = rank if takes_handovers(peer) else b""
         config = self._context.config
         if not reads_beacon_flags(peer) or not peer.is_silent_everywhere(config.heartbeat_s, now):
             self._send(peer.partner_address, rank)
@@ -264,7 +273,12 @@ class FailureDetector(Component):
             return
         context = self._context
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
-        self._check_at = now + context.config.heartbeat_s if missing else math.inf
+        # Any peer may be the replacement, at the same address.
+        if self._removed is not None and (self._peers or now > self._removed.gone_at + FORGOTTEN_AFTER_S):
+            self._removed = None
+        if self._removed is not None:
+            self._send_beacon(self._removed, now)
+        self._check_at = now + context.config.heartbeat_s if missing or self._removed is not None else math.inf
         for peer in missing:
             self._send_beacon(peer, now)
             # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
