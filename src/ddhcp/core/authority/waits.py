@@ -161,6 +161,19 @@ class Waits(Component):
         is_short = ends_at <= peer.served_until + self._times.lead_s(index) + ROUNDING_S
         return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
 
+    def for_unmet_share(self, index: BlockIndex) -> Wait:
+        """Return the least wait for a block that a partner may have claimed which this node has never met."""
+        until = self._unmet_partner_until()
+        return Wait(UNREPLICATED, (until if until < math.inf else self._context.started_at) + self._times.lead_s(index))
+
+    def may_others_wait(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the servers that have met such a partner may know of a longer wait."""
+        until = self._unmet_partner_until()
+        return until > -math.inf and now < until + self._times.unknown_lease_s(index)
+
+    def _unmet_partner_until(self) -> float:
+        return self._replica_sets.unmet_member_until() if self._peers.partners else -math.inf
+
     def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
         return peer.served_until + self._times.unknown_lease_s(index)
 

@@ -22,6 +22,7 @@ class WaitInspection(Component):
         super().__init__(components)
         self._waits = components.waits
         self._standing = components.standing
+        self._arbitration = components.arbitration
 
     def all(self, now: float) -> tuple[WaitView, ...]:
         """Return the running waits, one for subnets with the same reason and end. Takes time for each stored block."""
@@ -46,7 +47,8 @@ class WaitInspection(Component):
         if not self._leases.plan.is_dynamic(address) or (lease is not None and not _is_over(lease, now)):
             return None
         if replicas is None:
-            wait = wait.or_longer(self._for_unclaimed(index))
+            if self._standing.is_back_from_stop or not self._arbitration.may_claim_alone(index, now):
+                wait = wait.or_longer(self._for_unclaimed(index))
         elif lease is not None:
             wait = wait.or_longer(self._waits.for_binding(lease, replicas))
         elif self._leases.allocator(address) == SELF:

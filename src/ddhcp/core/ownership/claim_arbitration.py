@@ -137,13 +137,21 @@ class ClaimArbitration(Component):
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
             self._verify_unused_consent(index, now)
             return False
-        return self.may_claim_alone(index, now) or not any(
-            self._is_silent(x, now) for x in self._required_peers(index, now)
-        )
+        return self.may_claim_alone(index, now) or not self._lacks_arbiter(index, now)
 
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
-        return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
+        is_own = self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
+        return is_own and now >= self._waits.for_unmet_share(index).ends_at
+
+    def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
+        """Return whether to claim a free block alone. A newcomer's share may be part of a missing partner's."""
+        if not self.may_claim_alone(index, now):
+            return False
+        return not self._waits.may_others_wait(index, now) or self._lacks_arbiter(index, now)
+
+    def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
+        return any(self._is_silent(peer, now) for peer in self._required_peers(index, now))
 
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""
@@ -177,7 +185,7 @@ class ClaimArbitration(Component):
 
     def missing_consents(self, block: Block, now: float) -> list[Peer]:
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
-        if not self._requires_consent or (block.was_free and self.may_claim_alone(block.index, now)):
+        if not self._requires_consent or (block.was_free and self._claims_unasked(block.index, now)):
             return []
         if block.is_forfeited and (silent := self._silent_since_pause(now)):
             return silent
@@ -246,8 +254,12 @@ class ClaimArbitration(Component):
         is_known = self._standing.knows_free_blocks(now) and not self._waits.has_missed_leases(index, now)
         if self._silent_since_pause(now) or not (was_owner or is_known):
             return False
-        if uses_arbiters(peer) and self._context.address not in self._arbiters_of(index, now):
+        arbiters = self._arbiters_of(index, now)
+        if uses_arbiters(peer) and self._context.address not in arbiters:
             return was_owner  # this node is not an arbiter of the block
+        first = self._peers.partners.get(arbiters[0])
+        if first is not None and first is not peer and first.is_unreachable and not was_owner:
+            return False  # the peer may never have met that partner, and would not ask it
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)
             return False

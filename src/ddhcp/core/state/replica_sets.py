@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import OrderedDict
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
@@ -17,6 +18,7 @@ from .blocks import TRANSIT_S, Block, BlockState
 from .context import Context
 from .lease import MAX_UINT32, SELF
 from .leases import LeaseTable
+from .limits import remember
 from .peers import Peers
 
 # States of a member. Within one rank they only increase, so that two versions of a set merge by their maximum.
@@ -126,6 +128,7 @@ class ReplicaSets:
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
+        self._down_at: OrderedDict[NodeIdentity, float] = OrderedDict()  # of former members, in any set
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -166,6 +169,16 @@ class ReplicaSets:
     def is_leader(self, replicas: ReplicaSet) -> bool:
         """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
+
+    def unmet_member_until(self) -> float:
+        """Return until when a node has been a member that this node has never met; infinity if one still is."""
+        if any(self._is_unmet(node) for node in self._by_peer):
+            return math.inf
+        return max([at for node, at in self._down_at.items() if self._is_unmet(node)], default=-math.inf)
+
+    def _is_unmet(self, node: NodeIdentity) -> bool:
+        peer = self._peers.get(node)
+        return peer is None or not (peer.capabilities or peer.partner_address)
 
     def check_invariants(self) -> None:
         """Raise ``InvariantError`` unless every set is well-formed and indexed by its peers."""
@@ -417,6 +430,9 @@ class ReplicaSets:
         replicas.peers = [self._peers.pin(x.node) for x in replicas.members.values() if x.node and x.state != DOWN]
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
+        for member in replicas.members.values():
+            if member.state == DOWN and _lost_at(member) > self._down_at.get(member.node, -math.inf):
+                remember(self._down_at, member.node, _lost_at(member), MAX_MEMBERS)
         replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER

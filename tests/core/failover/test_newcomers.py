@@ -1,0 +1,76 @@
+"""A server that joins while another is missing leaves alone what that one may have claimed unheard."""
+
+import random
+
+import pytest
+
+from ddhcp.core import Node
+from ddhcp.core import events as e
+from ddhcp.core.pool import Pool
+from support.virtual_lan import RANGE_SIZE, VirtualLan
+
+NEW = 2
+
+
+def after_unheard_leases(survivor):
+    """Return a LAN on which the survivor's partner has claimed blocks unheard, and has died."""
+    lan, old = VirtualLan(pool=Pool(0x0A000080, 25, 8)), 1 - survivor
+    lan.arrive(4)
+    lan.partition()
+    lan.run_for(30)
+    assert len(lan.arrive(25, at=old)) > 12
+    lan.kill(old)
+    lan.partition(False)
+    return lan
+
+
+def join(lan):
+    lan.add(Node(lan.nodes[0].config, random.Random(1)))
+    lan.start(NEW)
+
+
+def retire(lan, survivor):
+    lan.feed(survivor, e.RetirePeer(lan.addresses[1 - survivor]))
+    lan.run_for(3)
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["retire join", "join retire", "join", "retire join restart", "retire join kill"])
+def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor, steps):
+    lan = after_unheard_leases(survivor)
+    actions = {
+        "retire": lambda: retire(lan, survivor),
+        "join": lambda: join(lan),
+        "restart": lambda: lan.start(NEW),
+        "kill": lambda: lan.kill(survivor),
+    }
+    for step in steps.split():
+        actions[step]()
+    assert lan.arrive(RANGE_SIZE, at=NEW)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(survivor):
+    lan = after_unheard_leases(survivor)
+    retire(lan, survivor)
+    join(lan)
+    lan.run_for(700)
+    blocks = len(lan.nodes[NEW].block_views(lan.now))
+    lan.kill(survivor)
+    clients = lan.arrive(RANGE_SIZE)
+    assert len(lan.nodes[NEW].block_views(lan.now)) > blocks
+    lan.start(survivor)
+    assert len(clients + lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_only_the_old_servers_share_is_shown_as_withheld(survivor):
+    lan = after_unheard_leases(survivor)
+    retire(lan, survivor)
+    withheld = {x for x in range(0x0A000081, 0x0A0000FF) if lan.nodes[survivor].inspect.wait_for(x, lan.now)}
+    leased = {lan.held[client] for client in lan.arrive(RANGE_SIZE)}
+    assert withheld
+    assert len(leased) > 12
+    assert not withheld & leased
