@@ -252,7 +252,7 @@ class Components(State):
         committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies)
         self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
-        reserved = ReservedOffers(self, authority, unclaimed, claimer, lookup, offers)
+        reserved = ReservedOffers(self, authority, unclaimed, arbitration, claimer, lookup, offers)
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)
 
         # clients: message handlers

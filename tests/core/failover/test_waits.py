@@ -8,6 +8,7 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Profile, Reservation
+from ddhcp.core.pool import Pool
 from ddhcp.dhcp import constants as c
 from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -232,3 +233,17 @@ def test_the_replacement_of_a_retired_server_gets_no_more_beacons():
     lan.run_for(LEASE_S)
     assert beacons == []
     assert len(lan.arrive(5, at=1)) == 5
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_hosts_that_are_reserved_in_the_share_of_a_dead_partner_get_other_addresses_meanwhile(is_down):
+    lan = FaultyLan(pool=Pool(0x0A000080, 25, 8))
+    lan.kill(1)
+    if is_down:
+        lan.declare_down(1, at=0)
+    hosts = {900 + block: 0x0A000084 + 8 * block for block in range(16)}
+    policy = Policy(reservations=tuple(Reservation((mac(host),), address=x) for host, x in hosts.items()))
+    lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, policy=policy)))
+    for host in hosts:
+        assert lan.boot(host) or lan.boot(host)
+    assert lan.held != hosts

@@ -153,6 +153,12 @@ class ClaimArbitration(Component):
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
         return any(self._is_silent(peer, now) for peer in self._required_peers(index, now))
 
+    def needs_missing_partner(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the claim of a free block needs the consent of a partner that cannot be reached."""
+        if not self._requires_consent or self.may_claim_alone(index, now):
+            return False
+        return any(peer.is_unreachable for peer in self._required_peers(index, now) if peer.partner_address)
+
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""
         if not self._is_silent(peer, now) or self._silent_since_pause(now):

@@ -9,6 +9,7 @@ from ...authority.authority import Authority
 from ...authority.states import SETTLING
 from ...bindings.unclaimed_blocks import UnclaimedBlocks
 from ...ownership.block_claiming import BlockClaimer
+from ...ownership.claim_arbitration import ClaimArbitration
 from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
@@ -25,6 +26,7 @@ class ReservedOffers(Component):
         state: State,
         authority: Authority,
         unclaimed: UnclaimedBlocks,
+        arbitration: ClaimArbitration,
         claimer: BlockClaimer,
         lookup: Lookup,
         offers: Offers,
@@ -32,6 +34,7 @@ class ReservedOffers(Component):
         super().__init__(state)
         self._authority = authority
         self._unclaimed = unclaimed
+        self._arbitration = arbitration
         self._claimer = claimer
         self._lookup = lookup
         self._offers = offers
@@ -60,6 +63,8 @@ class ReservedOffers(Component):
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
+        elif self._arbitration.needs_missing_partner(index, now):
+            reason = "owner-silent"
         else:
             self._offers.wait(exchange, now)
             self._claimer.want(index, now)
