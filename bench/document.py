@@ -310,7 +310,7 @@ def _where_kea_leads(results: Results) -> str:
         leads.append("at the start of a rush")
     if not leads:
         return "Kea is ahead in none of the measured cases."
-    *others, last = dict.fromkeys(leads)
+    *others, last = sorted(dict.fromkeys(leads), key=lambda lead: lead.startswith("to "))  # or it governs the rest
     return _paragraph(f"Kea is faster {', '.join(others)} and {last}." if others else f"Kea is faster {last}.")
 
 
