@@ -75,7 +75,8 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     assert status == 0
     assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
     assert "| one server in pure Python | 2,000 (2.0 " in page
-    assert "to answer the first clients behind relays, for DHCPv6 and at the start of a rush." in page
+    assert "Kea is faster for DHCPv6, at the start of a rush, to answer the first clients" in page
+    assert "and to answer the first clients behind relays." in page
     assert "as a pair" not in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 

@@ -168,7 +168,7 @@ def test_interfaces_are_checked_in_the_iteration_that_brings_a_policy(tmp_path: 
     loop._links.rescan(boot_time())
     loop._unwatch(loop._timer.fileno())  # or a timer that is due would check them
     due_at, ready = loop._links._rescan_at, os.eventfd(1)
-    loop._watch(ready, lambda now: loop._activate_shared(manager.effective.settings, node.config))
+    loop._watch(ready, lambda now: manager._activate(manager.effective))
     loop._iterate()
     assert loop._links._rescan_at > due_at  # each check of a missing interface sets the time of the next
     loop.close()

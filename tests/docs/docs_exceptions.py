@@ -39,6 +39,7 @@ NOT_RUN = {
     "make bench BENCH_ARGS=--resume": f"{TOO_SLOW}tests/bench",
     "make compiled": CI_BEFORE,
     "make test-compiled": CI_AFTER,
+    "make test-models": CI_AFTER,
     "make test-newest": CI_AFTER,
     "make test-emulated": "CI runs it beside the tests",
     "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "compiling takes minutes",
