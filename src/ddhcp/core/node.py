@@ -142,13 +142,15 @@ class Node:
             self._finish_stop(now)
         return self._context.take_effects()
 
-    def prepare(self, config: NodeConfig) -> None:
-        """Do in advance the slowest part of a ``Reconfigure``, which has the same effects either way.
+    def prepare(self, config: NodeConfig) -> NodeConfig:
+        """Do in advance the slowest part of a ``Reconfigure``, and return the configuration for that event.
 
-        Another thread may call this while the node handles events.
+        The event has the same effects either way. Another thread may call this while the node handles events.
         """
+        config = replace(config, policy=self.with_link_prefixes(config.policy))
         if config.policy != self._context.config.policy:
             self._components.subnet_exchange.prepare(self._components.served_links.prepare(config), config)
+        return config
 
     def check_invariants(self) -> None:
         """Raise ``InvariantError`` if the tables contradict each other. Takes time for each stored address."""

@@ -58,6 +58,7 @@ class _Outcome:
     edit: Edit
     effective: Effective | None = None  # None: nothing changed
     save_error: str = ""
+    prepared: NodeConfig | None = None  # that of ``effective``, as the node expects it
 
 
 class ConfigManager:
@@ -266,9 +267,9 @@ class ConfigManager:
 
         def work_and_prepare() -> _Outcome:
             outcome = work(current)
-            if outcome.effective is not None:
-                self.runtime.node.prepare(outcome.effective.config)
-            return outcome
+            if outcome.effective is None:
+                return outcome
+            return replace(outcome, prepared=self.runtime.node.prepare(outcome.effective.config))
 
         self.runtime.background(work_and_prepare).then(self._finish)
 
@@ -284,7 +285,7 @@ class ConfigManager:
             else:
                 if outcome.effective is not None:
                     self.save_error = outcome.save_error
-                    self._activate(outcome.effective)
+                    self._activate(outcome.effective, outcome.prepared or outcome.effective.config)
                 answer = outcome.edit
         finally:
             self._hosts = tuple(each for each in self._hosts if each.shared is self.shared)
@@ -294,10 +295,10 @@ class ConfigManager:
                 self._run_next()
             result.settle(answer)
 
-    def _activate(self, effective: Effective) -> None:
+    def _activate(self, effective: Effective, config: NodeConfig) -> None:
         before = self.effective
         if effective.local is before.local:
-            self.runtime.activate(effective.settings, effective.config)
+            self.runtime.activate(effective.settings, config)
             self.effective = effective
             self.runtime.on_active()
         else:  # a reload finished meanwhile
