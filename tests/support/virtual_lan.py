@@ -67,6 +67,11 @@ class VirtualLan(VirtualSwarm):
         self.feed(at, e.DeclarePeerDown(self.nodes[number].snapshot(self.now)[0].node.address))
         self.run_for(3)
 
+    def retire(self, number, at):
+        """Run ``retire`` on one server."""
+        self.feed(at, e.RetirePeer(self.nodes[number].inspect.address))
+        self.run_for(3)
+
     def phases(self, number):
         """Return the states in which a server sees its partners."""
         return sorted(peer.phase for peer in self.nodes[number].inspect.redundancy(self.now).peers)

@@ -135,7 +135,7 @@ class Components(State):
         discovery = self.discovery = PeerDiscovery(self)
         self.usage = AddressUsage(self)
         self.subnet_exchange = SubnetExchange(self)
-        placement = Placement(self)
+        placement = self.placement = Placement(self)
         sync = ClaimSync(self)
         learning = self.learning = Learning(self, discovery, sync)
         persisted_claims = self.persisted_claims = PersistedClaims(self)

@@ -5,7 +5,6 @@ import random
 import pytest
 
 from ddhcp.core import Node
-from ddhcp.core import events as e
 from ddhcp.core.pool import Pool
 from support.virtual_lan import RANGE_SIZE, VirtualLan
 
@@ -29,17 +28,12 @@ def join(lan):
     lan.start(NEW)
 
 
-def retire(lan, survivor):
-    lan.feed(survivor, e.RetirePeer(lan.addresses[1 - survivor]))
-    lan.run_for(3)
-
-
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire", "join", "retire join restart", "retire join kill"])
 def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor, steps):
     lan = after_unheard_leases(survivor)
     actions = {
-        "retire": lambda: retire(lan, survivor),
+        "retire": lambda: lan.retire(1 - survivor, at=survivor),
         "join": lambda: join(lan),
         "restart": lambda: lan.start(NEW),
         "kill": lambda: lan.kill(survivor),
@@ -53,7 +47,7 @@ def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor,
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(survivor):
     lan = after_unheard_leases(survivor)
-    retire(lan, survivor)
+    lan.retire(1 - survivor, at=survivor)
     join(lan)
     lan.run_for(700)
     blocks = len(lan.nodes[NEW].block_views(lan.now))
@@ -65,11 +59,30 @@ def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(su
     assert lan.duplicates == []
 
 
+def shown_as_withheld(lan, server):
+    views = {x: lan.nodes[server].inspect.wait_for(x, lan.now) for x in range(0x0A000081, 0x0A0000FF)}
+    return {address: view for address, view in views.items() if view}
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_explains_the_same_waits_as_the_survivor(survivor):
+    lan = after_unheard_leases(survivor)
+    lan.retire(1 - survivor, at=survivor)
+    join(lan)
+    old, new = shown_as_withheld(lan, survivor), shown_as_withheld(lan, NEW)
+    assert old
+    assert {x: view.reason for x, view in new.items()} == {x: view.reason for x, view in old.items()}
+    assert all(view.ends_s == pytest.approx(old[x].ends_s, abs=5) for x, view in new.items())
+    assert not new.keys() & {lan.held[client] for client in lan.arrive(RANGE_SIZE)}
+    lan.run_for(700)
+    assert shown_as_withheld(lan, NEW) == {}
+
+
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_only_the_old_servers_share_is_shown_as_withheld(survivor):
     lan = after_unheard_leases(survivor)
-    retire(lan, survivor)
-    withheld = {x for x in range(0x0A000081, 0x0A0000FF) if lan.nodes[survivor].inspect.wait_for(x, lan.now)}
+    lan.retire(1 - survivor, at=survivor)
+    withheld = shown_as_withheld(lan, survivor).keys()
     leased = {lan.held[client] for client in lan.arrive(RANGE_SIZE)}
     assert withheld
     assert len(leased) > 12

@@ -210,7 +210,7 @@ def with_a_retired_partner():
     lan.arrive(5)
     lan.kill(1)
     lan.run_for(30)
-    lan.feed(0, e.RetirePeer(lan.nodes[1].inspect.address))
+    lan.retire(1, at=0)
     lan.run_for(2 * LEASE_S)
     return lan
 

@@ -172,7 +172,8 @@ class Waits(Component):
         return until > -math.inf and now < until + self._times.unknown_lease_s(index)
 
     def _unmet_partner_until(self) -> float:
-        return self._replica_sets.unmet_member_until() if self._peers.partners else -math.inf
+        unmet = self._replica_sets.unmet_members() if self._peers.partners else None
+        return max(unmet.values()) if unmet else -math.inf
 
     def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
         return peer.served_until + self._times.unknown_lease_s(index)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ..authority.standing import DEMOTED
 from ..authority.waits import UNREPLICATED, Wait
+from ..identity.peer import Peer
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.replica_sets import NOBODY, ReplicaSet
@@ -23,6 +24,7 @@ class WaitInspection(Component):
         self._waits = components.waits
         self._standing = components.standing
         self._arbitration = components.arbitration
+        self._placement = components.placement
 
     def all(self, now: float) -> tuple[WaitView, ...]:
         """Return the running waits, one for subnets with the same reason and end. Takes time for each stored block."""
@@ -47,8 +49,7 @@ class WaitInspection(Component):
         if not self._leases.plan.is_dynamic(address) or (lease is not None and not _is_over(lease, now)):
             return None
         if replicas is None:
-            if self._standing.is_back_from_stop or not self._arbitration.may_claim_alone(index, now):
-                wait = wait.or_longer(self._for_unclaimed(index))
+            wait = wait.or_longer(self._for_unclaimed(index, now))
         elif lease is not None:
             wait = wait.or_longer(self._waits.for_binding(lease, replicas))
         elif self._leases.allocator(address) == SELF:
@@ -69,9 +70,10 @@ class WaitInspection(Component):
                 if _is_over(lease, now) and plan.is_dynamic(lease.address):
                     yield index, self._waits.for_binding(lease, replicas)
         if not self._standing.state.is_confirmed:
+            partners = list(self._peers.partners.values())
             for scope in plan.scope_numbers:
                 for blocks in plan.blocks_of(scope)[:1]:
-                    yield BlockIndex(blocks.start), self._for_unclaimed(BlockIndex(blocks.start))
+                    yield BlockIndex(blocks.start), self._for_shares(BlockIndex(blocks.start), partners)
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
         wait = self._waits.for_recovery(replicas, SELF)
@@ -80,9 +82,18 @@ class WaitInspection(Component):
         lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
         return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait
 
-    def _for_unclaimed(self, index: BlockIndex) -> Wait:
+    def _for_unclaimed(self, index: BlockIndex, now: float) -> Wait:
+        if self._standing.is_back_from_stop:  # it has left its own share to its partners
+            return self._for_shares(index, list(self._peers.partners.values()))
+        wait = self._for_shares(index, self._arbitration.missing_arbiters(index, now))
+        unmet = list(self._replica_sets.unmet_members())
+        if unmet and self._placement.was_share_of(unmet, index):
+            return wait.or_longer(self._waits.for_unmet_share(index))
+        return wait
+
+    def _for_shares(self, index: BlockIndex, partners: list[Peer]) -> Wait:
         wait = Wait(UNREPLICATED, -math.inf)
-        for peer in self._peers.partners.values():
+        for peer in partners:
             if peer.is_down:
                 wait = wait.or_longer(self._waits.for_share(peer, index))
         return wait

@@ -110,6 +110,12 @@ class Placement(Component):
         sharers = self._among_sharers(index, lambda address: True)
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
+    def was_share_of(self, unmet: list[NodeIdentity], index: BlockIndex) -> bool:
+        """Return whether a block was in the share of one of these nodes before this node joined their peers."""
+        ring = HashRing([*unmet, *[peer.address for peer in self._peers if peer.has_share]])
+        first = ring.before(self._place(index), 1, self._among_sharers(index, lambda address: True))
+        return any(node in unmet for node in first)
+
     def between(self, first: BlockIndex, last: int) -> list[range]:
         """Return the home prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
         assert self._shared_by is not None

@@ -153,11 +153,12 @@ class ClaimArbitration(Component):
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
         return any(self._is_silent(peer, now) for peer in self._required_peers(index, now))
 
-    def needs_missing_partner(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the claim of a free block needs the consent of a partner that cannot be reached."""
+    def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
+        """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
         if not self._requires_consent or self.may_claim_alone(index, now):
-            return False
-        return any(peer.is_unreachable for peer in self._required_peers(index, now) if peer.partner_address)
+            return []
+        required = self._required_peers(index, now)
+        return [peer for peer in required if peer.partner_address and (peer.is_unreachable or peer.is_down)]
 
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""

@@ -170,11 +170,10 @@ class ReplicaSets:
         """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
-    def unmet_member_until(self) -> float:
-        """Return until when a node has been a member that this node has never met; infinity if one still is."""
-        if any(self._is_unmet(node) for node in self._by_peer):
-            return math.inf
-        return max([at for node, at in self._down_at.items() if self._is_unmet(node)], default=-math.inf)
+    def unmet_members(self) -> dict[NodeIdentity, float]:
+        """Return the nodes that this node has never met, and until when each was a member; infinity if it still is."""
+        former = {node: at for node, at in self._down_at.items() if self._is_unmet(node)}
+        return former | {node: math.inf for node in self._by_peer if self._is_unmet(node)}
 
     def _is_unmet(self, node: NodeIdentity) -> bool:
         peer = self._peers.get(node)
