@@ -93,6 +93,7 @@ def etcd(member: tuple[str, ssl.SSLContext]) -> Etcd:
     return Etcd((DOWN, url), context, USER)
 
 
+@pytest.mark.slow
 def test_a_block_has_one_owner_until_it_is_released_or_handed_over(etcd: Etcd) -> None:
     first, second = Session(etcd, POOL, FIRST), Session(etcd, POOL, SECOND)
     assert set(first.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing) == {1, 2}

@@ -318,6 +318,7 @@ def test_a_client_that_stops_reading_times_out(serve: Serve, monkeypatch: pytest
     assert ask(server, "/healthz")[0] == 200
 
 
+@pytest.mark.slow
 def test_idle_connections_neither_block_requests_nor_exhaust_descriptors(server: HttpServer, daemon: Daemon) -> None:
     before = len(os.listdir("/proc/self/fd"))
     with contextlib.ExitStack() as stack:
@@ -603,6 +604,7 @@ def events_after_a_request(server: HttpServer) -> Any:
     return ask(server, "/api/v1/events")[1]["events"]
 
 
+@pytest.mark.slow
 def test_https_survives_bad_clients_and_a_renewal_of_its_certificate(serve: Serve, tmp_path: Path) -> None:
     files = make_certificate(tmp_path)
     server = serve(access=Access(WRITERS, tls=Watched(lambda: server_context(*files), files)))

@@ -163,6 +163,7 @@ def test_a_port_that_leaves_its_bridge_is_not_deleted(netlink: IPRoute) -> None:
         assert noticed(monitor) == set()
 
 
+@pytest.mark.slow
 def test_a_notification_overflow_is_reported(netlink: IPRoute) -> None:
     index = make_pair(netlink)
     with closing(ChangeMonitor()) as monitor:

@@ -33,6 +33,7 @@ def test_each_device_gets_what_the_configuration_promises(lived_in: LivedInLan) 
     assert fill(lived_in) == FREE_AT_HOME
 
 
+@pytest.mark.slow
 def test_a_pool_is_called_full_exactly_if_a_new_client_gets_nothing(lived_in: LivedInLan) -> None:
     def full() -> str:
         lived_in.pass_time(15)
@@ -45,6 +46,7 @@ def test_a_pool_is_called_full_exactly_if_a_new_client_gets_nothing(lived_in: Li
     assert f"{ANNEX}0/24, 192.168.4.0/24 (23 of 23 taken)" in full()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", [0, 1])
 def test_either_server_alone_keeps_all_devices(lived_in: LivedInLan, dead: int) -> None:
     residents = lived_in.residents
@@ -58,6 +60,7 @@ def test_either_server_alone_keeps_all_devices(lived_in: LivedInLan, dead: int) 
     residents.renew(DEVICES)
 
 
+@pytest.mark.slow
 def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_agree(lived_in: LivedInLan) -> None:
     lived_in.stopped.update((0, 1))
     lived_in.pass_time(700)
@@ -82,6 +85,7 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     assert fill(lived_in, FREE_AT_HOME - withheld) == withheld
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("off_s", [10, 700], ids=["synchronising", "waiting"])
 def test_a_new_ipv6_client_is_not_turned_away_during_a_short_wait(lived_in: LivedInLan, off_s: int) -> None:
     lived_in.stopped.update((0, 1))

@@ -84,6 +84,7 @@ def test_keas_api_reserves_by_client_identifier(lan: LivedInLan) -> None:
     assert f"{HOME}21" not in server.ctl("reserve")
 
 
+@pytest.mark.slow
 def test_each_identifier_finds_its_device(lan: LivedInLan) -> None:
     server, compute = lan.servers[1], BY_NAME["compute"].client_id
     for subject, name in {
@@ -127,6 +128,7 @@ def test_label_reserve_and_release_act_on_the_named_device_alone(lan: LivedInLan
     assert {host["hostname"] for host in server.json("reserve")["hosts"]} == {"printer", "nas"}
 
 
+@pytest.mark.slow
 def test_denying_a_device_spares_those_with_the_same_chaddr(lan: LivedInLan) -> None:
     server, residents = lan.servers[0], lan.residents
     before = server.json("config", "show")["toml"]

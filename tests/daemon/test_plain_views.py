@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 import jsonschema_rs
+import pytest
 
 from ddhcp.control_protocol import replies
 from ddhcp.daemon.api import check, redundancy, subnet_redundancy
@@ -20,6 +21,7 @@ ADDRESSES = dict(zip(SERVERS, (r"192\.168\.[12]\.2", r"192\.168\.[12]\.3"), stri
 JARGON = r"(?i)\b(nodes?|peers?|replicas?|policy)\b"
 
 
+@pytest.mark.slow
 def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLan) -> None:
     for server, own, other in zip(lived_in.servers, SERVERS, SERVERS[::-1], strict=True):
         lead, details = re.split(r"\n *\n", server.ctl("status"))[:2]
@@ -53,6 +55,7 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
             assert not re.search(JARGON, text + last)
 
 
+@pytest.mark.slow
 def test_both_servers_explain_by_the_latest_renewal(lived_in: LivedInLan) -> None:
     for server in lived_in.servers:
         server.ctl("leases")

@@ -61,6 +61,7 @@ def test_a_client_renews_in_the_new_pool(tmp_path: Path, prefix_len: int, block_
     assert (reply.message_type, reply.yiaddr) == (c.ACK, client)
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(st.data())
 def test_no_address_changes_its_owner(tmp_path_factory: pytest.TempPathFactory, data: st.DataObject) -> None:

@@ -79,6 +79,7 @@ def test_the_new_server_retires_the_old_one_by_name(replaced, end, name):
         lan.servers[NEW].ask("retire", node=name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "crash"])
 def test_the_check_of_the_new_server_advises_to_retire_the_old_one(replaced, end):
     found = replaced(end).servers[NEW].ask("check")
@@ -89,6 +90,7 @@ def test_the_check_of_the_new_server_advises_to_retire_the_old_one(replaced, end
     assert {"name": "attic", "state": "absent"} in found["servers"]
 
 
+@pytest.mark.slow
 def test_the_new_server_gets_the_name_of_the_retired_one(replaced):
     survivor = replaced("crash", name="attic").servers[SURVIVOR]
     survivor.ask("retire", node="10.0.0.2")

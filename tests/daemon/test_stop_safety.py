@@ -35,6 +35,7 @@ def test_one_of_a_healthy_pair_can_be_stopped(pair):
     assert is_stop_harmless(pair)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_the_survivor_cannot(pair, how):
     getattr(pair, how)(1)

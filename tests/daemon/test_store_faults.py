@@ -110,6 +110,7 @@ def test_nothing_is_readable_by_others(path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(
     st.lists(
@@ -491,6 +492,7 @@ for address in range(1, 1 << 20):
 """
 
 
+@pytest.mark.slow
 def test_committed_leases_survive_sigkill(path: Path) -> None:
     for kills in range(5):
         writer = subprocess.Popen(

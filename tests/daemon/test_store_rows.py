@@ -83,6 +83,7 @@ def test_a_batch_round_trips_to_the_writer(effects: list[StoreEffect]) -> None:
     assert sorted(unpack(pack(effects)), key=key_of) == sorted(effects, key=key_of)
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(
     st.lists(_LEASES, max_size=5, unique_by=lambda lease: lease.address),

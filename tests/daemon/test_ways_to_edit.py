@@ -214,6 +214,7 @@ def test_what_is_shown_can_be_written_back(network, host, options, text, keys):
             assert attic.ask("reserve-host", dry_run=True, **fields)["changes"] == []
 
 
+@pytest.mark.slow
 @settings(derandomize=True, max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(host=HOSTS)
 @example(host={"mac": MAC, "options": {"root-path": "text: /srv "}})

@@ -38,6 +38,7 @@ def mutated(data: bytes, rng: random.Random) -> bytes:
     return bytes(value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TARGETS)
 def test_seeds_and_mutations(name: str) -> None:
     """A property that breaks, or an exception, fails it."""

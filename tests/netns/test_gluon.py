@@ -34,6 +34,7 @@ def run(namespace, script):
         return subprocess.run(["sh", "-ec", script], check=True, capture_output=True, text=True).stdout
 
 
+@pytest.mark.slow
 def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh):
     mesh = make_mesh(1)
     run(mesh.network.require_realm(0), BRIDGE + NEXT_NODE)
@@ -59,6 +60,7 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
     assert "pool-elsewhere" not in node.read_log()
 
 
+@pytest.mark.slow
 def test_the_server_identifier_need_not_be_on_this_host(make_mesh):
     mesh = make_mesh(1)
     run(mesh.network.require_realm(0), BRIDGE)

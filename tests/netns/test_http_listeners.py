@@ -53,6 +53,7 @@ def add_management_link(namespace: str, *, with_address: bool = True) -> None:
     ip(f"-n {namespace} link set mgmt1 up")
 
 
+@pytest.mark.slow
 def test_one_host_cannot_exhaust_the_connection_slots(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     add_management_link(layout.node_namespace(0))

@@ -125,6 +125,7 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
     assert not any("Traceback" in node.read_log() for node in nodes)
 
 
+@pytest.mark.slow
 def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
@@ -146,6 +147,7 @@ def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
         assert are_partners(list(pair.lan.mesh.nodes.values()), 10)
 
 
+@pytest.mark.slow
 def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """VRRP's fe80::1 is on one server at its start, and then moves to the other."""
     virtual = f"fe80::1/64 dev {layout.CLIENT_INTERFACE}"
@@ -170,6 +172,7 @@ def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], M
         assert IPv6Address("fe80::1") not in sources
 
 
+@pytest.mark.slow
 def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path, QUICK)) as pair:
         pair.start(*SERVERS)

@@ -49,6 +49,7 @@ def test_a_three_line_configuration_serves_a_client(make_mesh: Callable[[int], M
     assert mesh.wait_for_lease(client, PATIENCE_S).startswith("10.0.")
 
 
+@pytest.mark.slow
 def test_a_reload_applies_reloadable_settings_and_reports_the_rest(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
@@ -87,6 +88,7 @@ def test_a_reload_applies_reloadable_settings_and_reports_the_rest(
     assert node.running
 
 
+@pytest.mark.slow
 def test_client_interfaces_can_be_changed_by_a_reload(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     path = tmp_path / "ddhcp.toml"
@@ -212,6 +214,7 @@ def _text(path: Path) -> str:
     return path.read_text() if path.exists() else ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [

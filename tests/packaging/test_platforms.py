@@ -127,6 +127,7 @@ def test_a_python_without_memfd_and_pidfd(tmp_path: Path) -> None:
     lease_an_address([sys.executable, "-c", remove + FROM_SOURCE], tmp_path)
 
 
+@pytest.mark.slow
 def test_with_only_the_modules_that_the_openwrt_package_depends_on(tmp_path: Path) -> None:
     remove = f"import sys; sys.modules.update(dict.fromkeys({absent_modules()})); "
     lease_an_address([sys.executable, "-S", "-c", remove + FROM_SOURCE], tmp_path)
@@ -139,6 +140,7 @@ def dnsmasq(directory: Path, *options: str) -> list[str]:
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_dnsmasq_first", [True, False])
 def test_beside_a_dnsmasq_for_another_interface(is_dnsmasq_first: bool, tmp_path: Path) -> None:
     ours = running([*DDHCP, *flags(tmp_path)], tmp_path / "log")
@@ -149,6 +151,7 @@ def test_beside_a_dnsmasq_for_another_interface(is_dnsmasq_first: bool, tmp_path
     assert ("dhcp-port-shared" in (tmp_path / "log").read_text()) == is_dnsmasq_first
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", ["dnsmasq", "ddhcp"])
 def test_a_port_that_cannot_be_shared_is_refused_with_advice(other: str, tmp_path: Path) -> None:
     second = [*DDHCP, "-i", "lan0", "-c", "client0", "--store", "memory", "-C", str(tmp_path / "second")]

@@ -247,6 +247,7 @@ def test_a_nak_is_no_violation_after_a_classic_node_claimed_the_block(is_since: 
     assert simulation.report().invariants() == ([] if is_since else ["I6"])
 
 
+@pytest.mark.slow
 def test_clients_are_served_after_a_wall_clock_step() -> None:
     """A backward step changes nothing. A forward step may indicate a VM pause, so nodes verify their claims."""
 

@@ -47,6 +47,7 @@ def test_every_invariant_holds(family: str) -> None:
         assert report.allocations >= 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("dropped", "expected"), [(None, []), (0, ["I13", "I21"]), (1, ["I12", "I14", "I21"]), (5, ["I14", "I21"])]
 )

@@ -32,6 +32,7 @@ def test_metrics_cover_only_clients_that_arrive_within_the_window() -> None:
     assert 0 < figures.messages < simulation.network.multicasts + simulation.network.unicasts
 
 
+@pytest.mark.slow
 def test_compare_matches_earlier_runs_by_seed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     before = tmp_path / "before"
     some = ["--nodes", "2", "--clients", "3", "--hours", "0.05", "--faults", "none", "--quiet"]
@@ -62,6 +63,7 @@ def test_compare_rejects_an_invalid_file(text: str, tmp_path: Path, capsys: pyte
     assert f"{path}, line 1, is not output of ddhcp-sim --json" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_text_goes_to_stderr_when_json_goes_to_stdout(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--family full --nodes 2 --without durable-store --without promise --seed 3 --json - --quiet"
     assert main(arguments.split()) == 1

@@ -51,6 +51,7 @@ def test_clients_leave_a_node_that_stops_permanently_as_the_faults_end() -> None
     assert not any(client.host is simulation.hosts[2] for client in simulation.clients.values())
 
 
+@pytest.mark.slow
 def test_different_seeds_give_different_traces() -> None:
     assert run(Simulation(SMALL, 1)).digest != run(Simulation(SMALL, 2)).digest
 

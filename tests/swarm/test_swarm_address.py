@@ -43,6 +43,7 @@ def test_an_address_outside_the_pool_is_not_read() -> None:
     assert read_address(bytes.fromhex("0a007fff"), 0x0A008000, 17, None) is None
 
 
+@pytest.mark.slow
 @given(
     address=st.integers(0, 0xFFFFFFFF),
     prefix_len=st.integers(8, 30),

@@ -173,6 +173,7 @@ def test_a_short_soak_finds_no_failure_and_keeps_the_logs(tmp_path: Path) -> Non
     assert {"node0.log", "node1.log", "node2.log", "client0-log"} <= logs
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [("--minutes", "0"), ("--minutes", "nan"), ("--clients", "0"), ("--seed", "x")])
 def test_wrong_arguments_are_refused(arguments: tuple[str, ...]) -> None:
     result = run(*arguments)

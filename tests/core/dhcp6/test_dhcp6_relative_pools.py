@@ -73,6 +73,7 @@ def distinct(routers):
     return held
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("site", [2, 4])
 @pytest.mark.parametrize("event", ["none", "restart", "written-out"])
 def test_both_sides_of_a_partition_delegate_their_own_half_of_a_new_pool(site, event):

@@ -116,6 +116,7 @@ def test_leases_are_replicated_throughout_an_upgrade(release, tmp_path, has_ipv4
     assert_disjoint(held | lan.booted(20))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", [0, 1], ids=["upgraded", "released"])
 def test_either_server_may_die_between_the_two_upgrades(release, tmp_path, dead):
     lan = ReleasedPair(release, tmp_path)

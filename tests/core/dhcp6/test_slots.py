@@ -29,6 +29,7 @@ def test_addresses_are_written_as_the_standard_library_does():
         assert address_text(value) == str(ipaddress.IPv6Address(value))
 
 
+@pytest.mark.slow
 def test_4000_subnets_have_full_pools_whose_slots_map_back_to_their_addresses():
     rng, subnets, expected = random.Random(2), [], [0]
     for number in range(4000):

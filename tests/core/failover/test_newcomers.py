@@ -28,6 +28,7 @@ def join(lan):
     lan.start(NEW)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire", "join", "retire join restart", "retire join kill"])
 def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor, steps):

@@ -43,6 +43,7 @@ def visit(lan, rounds, count, at=None):
     return served
 
 
+@pytest.mark.slow
 def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves(lan, a):
     staying = lan.arrive(10, at=a)
     lan.stop(a)
@@ -220,6 +221,7 @@ def test_two_that_have_declared_each_other_down_meet_on_the_client_link(lan, a, 
     assert lan.reboot(staying) == {LONG_S}
 
 
+@pytest.mark.slow
 def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
     lan.arrive(6)
     lan.stop(a)

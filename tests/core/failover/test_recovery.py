@@ -60,6 +60,7 @@ def take_over(lan, dead, survivor):
 # --- a clean stop -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_setup
 def test_beside_a_stopped_partner_visitors_drain_nothing(lan, a, lease_s):
     staying = lan.arrive(10)

@@ -59,6 +59,7 @@ def released_after_a_crash(lan):
         lan.give_back(client, at=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps", ["return", "restart return", "peer-down return", "restart peer-down restart return", "peer-down lead-time"]
 )
@@ -191,6 +192,7 @@ def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
     assert is_withheld(lan, client)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", [0, 1])
 def test_a_release_in_doubt_outlasts_the_expiry_whichever_member_frees_the_address(at):
     lan = VirtualLan(3)
@@ -232,6 +234,7 @@ def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
     assert len(lan.held) + len(lan.arrive(126)) == 126
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("renewed_for_s", [1, 4 * LEASE_S], ids=["interrupted", "declared down"])
 @pytest.mark.parametrize("servers", [2, 3])
 def test_a_server_that_was_suspended_does_not_undo_a_release(servers, renewed_for_s):

@@ -71,6 +71,7 @@ def test_a_persisted_claim_is_restored_and_outlasts_its_announced_lifetime() -> 
     assert foreign(again, 2000.0) == {}, "a claim that is not refreshed expires"
 
 
+@pytest.mark.slow
 def test_claim_refreshes_cause_few_commits() -> None:
     """Limits flash wear. Fifty owners announce every two minutes for eight hours."""
     node, store = node_at(0.0), ClaimStore()

@@ -99,6 +99,7 @@ def test_a_stopping_node_sends_a_leaving_hello() -> None:
     assert isinstance(effects[-1], f.Stopped)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [CONFIG, ONE_SPARE], ids=["both-own-nothing", "one-owns-a-block"])
 def test_partitioned_nodes_without_blocks_claim_disjoint_blocks(before: NodeConfig) -> None:
     for seed in range(12):

@@ -56,6 +56,7 @@ def test_a_joining_node_moves_blocks_only_into_its_own_share():
     assert after[4] == set(range(2048)) - set.union(*after[:4])
 
 
+@pytest.mark.slow
 @given(st.sets(st.integers(2, 30)), st.sets(st.integers(2, 30)), st.sampled_from([4, 16, 2048]))
 def test_two_nodes_that_know_each_other_have_disjoint_shares(first, second, blocks):
     """This holds even with different peer lists, which makes claims during a partition safe."""

@@ -41,6 +41,7 @@ def test_an_exhausted_partitioned_swarm_claims_no_block_twice() -> None:
     assert sum(node.statistics()["dhcp.no_address"] for node in swarm.nodes) > 0, "the pool is too small for all"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "delay_s"), [(0, 0.0), (1, 0.0), (2, 1.0), (3, 1.0)])
 def test_an_undetected_partition_causes_no_duplicate_claims(seed: int, delay_s: float) -> None:
     """Clients arrive before any peer is overdue."""

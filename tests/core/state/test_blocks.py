@@ -39,6 +39,7 @@ def test_any_peer_claim_cancels_a_pending_inquiry() -> None:
         assert TRANSITIONS[BlockState.CLAIMING, event] is BlockState.CLAIMED
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 19)), max_size=200), st.randoms(use_true_random=False))
 def test_free_blocks_behave_like_a_set(steps: list[tuple[bool, int]], rng: random.Random) -> None:
     free, model = FreeBlocks(Pool(0x0A000000, 28, 1, ((0x0A000010, 0x0A000013),))), set(range(20))

@@ -90,6 +90,7 @@ def test_a_relay_that_forwards_to_one_server_delays_few_clients(pause_s):
     assert_split(sites.boot(24, relay=OFFICE))
 
 
+@pytest.mark.slow
 def test_the_split_resumes_when_the_relay_forwards_to_both_again():
     """Even though the server that has stopped deferring wins every race."""
     sites = Sites()
