@@ -27,6 +27,8 @@ SOURCES := $(shell find src/ddhcp -name '*.py')
 
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
 export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
+# The tests start hundreds of Python processes.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: bench-setup deb-python evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
@@ -51,9 +53,13 @@ $(VENV)/runtime.stamp: requirements.lock pyproject.toml
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 	@touch $@
 
+# uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
 $(VENV)/dev.stamp: requirements-dev.lock $(VENV)/runtime.stamp
 	@echo "Installing the development tools into $(VENV)"
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
+	@sed -n '/^uv==/,/[^\\]$$/p' $< >$(VENV)/uv.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
+	@$(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $< || \
+		$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $<
 	@touch $@
 
 # The wheel's dependencies, so that the tests need no network.
