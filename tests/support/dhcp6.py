@@ -121,6 +121,11 @@ class FollowingLan(Lan6):
         self._ends = [{"2001:db8:1::": (math.inf, math.inf)}] * servers
         super().__init__(servers, policy=Policy(**{"followed6": (FOLLOWED,), **policy}))
 
+    def add(self, node, like=0):
+        """Connect another server, which has the same prefixes as one that exists."""
+        self._ends.append(self._ends[like])
+        super().add(node)
+
     def client_link6(self, number):
         own = [(address(first) + 2 + number, *ends) for first, ends in self._ends[number].items()]
         link = super().client_link6(number)

@@ -1,10 +1,12 @@
 """Prefix pools follow the provider's prefix, and those that cannot are reported."""
 
 import math
+import random
 from dataclasses import replace
 
 import pytest
 
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
@@ -117,6 +119,36 @@ def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(d
         lan.run_for(lan.nodes[1 - dead].config.lead_time_s / 2)
         assert all(router.renew() for router in routers)
     assert len(distinct(routers + fill(lan, 1 - dead))) == 15
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("dead", "site"), [(0, 2), (0, 3), (1, 4)])
+@pytest.mark.parametrize("steps", ["follow retire join", "retire join follow", "join follow"])
+def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(dead, site, steps):
+    lan, new = lan_with(2, WHOLE), {f"2001:db8:{site}::": FOREVER}
+    config = replace(lan.nodes[0].config, policy=replace(lan.nodes[0].config.policy, subnets6=()))
+    lan.partition()
+    lan.set_prefixes(new, dead)
+    unheard = fill(lan, dead)
+    lan.kill(dead)
+    lan.partition(False)
+    for step in steps.split():
+        if step == "join":
+            lan.add(Node(config, random.Random(1)), like=1 - dead)
+            lan.start(2)
+        elif step == "retire":
+            lan.retire(dead, at=1 - dead)
+        else:
+            lan.set_prefixes(new)
+    routers = fill(lan, 2) + fill(lan, None)
+    lan.run_for(10)
+    routers += fill(lan, None)
+    assert len(distinct(routers + unheard)) > len(unheard) > 0
+    lan.retire(dead, at=1 - dead)
+    for _ in range(3):
+        lan.run_for(config.lead_time_s / 2)
+        assert all(router.renew() for router in routers)
+    assert len(distinct(routers + fill(lan, None))) == 15
 
 
 @pytest.mark.parametrize("site", [2, 3, 7])

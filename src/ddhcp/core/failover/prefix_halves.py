@@ -8,14 +8,13 @@ that cannot get consent takes its own half without a claim. Both write the same 
 from __future__ import annotations
 
 from ...primitives.digests import blake2b
-from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.partners import Partners
 from ..authority.waits import Waits
 from ..bindings.record_publisher import REASSIGN, Publisher
 from ..bindings.unclaimed_blocks import UnclaimedBlocks
 from ..compat.capabilities import halves_prefix_blocks
 from ..identity.peer import Peer
-from ..ipv6.prefix import BITS
 from ..ownership.block_claiming import MAX_CANDIDATES
 from ..ownership.claim_arbitration import ClaimArbitration
 from ..state.component import Component, State
@@ -55,9 +54,9 @@ class PrefixHalves(Component):
     def pass_on(self, replicas: ReplicaSet, now: float) -> None:
         """Give the partner its half of a block in which this node is about to allocate."""
         index = replicas.index
-        if index <= LOW_HALF or not any(self._is_halved(scope) for scope in self._leases.plan.scopes_in(index)):
+        if not self._arbitration.is_halved(index):
             return
-        others = [peer.address for peer in self._pair_partners() if self._may_have_taken(peer, replicas, now)]
+        others = [peer.address for peer in self._pair_partners(index) if self._may_have_taken(peer, replicas, now)]
         for slot in self._unrecorded(index, SELF) if others else ():
             node = first_allocator(slot, [self._context.address, *others])
             if node != self._context.address:
@@ -67,7 +66,7 @@ class PrefixHalves(Component):
 
     def take(self, scope: ScopeNumber, now: float) -> None:
         """Take this node's half of one more block of a scope, of those that only its silent partner may claim."""
-        if len(self._peers) != 1 or not self._is_halved(scope):
+        if len(self._peers) != 1 or not self._arbitration.halves(scope):
             return
         partner = next(iter(self._peers))
         if not halves_prefix_blocks(partner):
@@ -86,16 +85,15 @@ class PrefixHalves(Component):
                 self._replica_sets.to_review[index] = None
                 return
 
-    def _is_halved(self, scope: ScopeNumber) -> bool:
-        plan, context = self._leases.plan, self._context
-        if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
-            return False
-        return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS
+    def _pair_partners(self, index: BlockIndex) -> list[Peer]:
+        """Return the partners that may count this node as their only peer, and the block as unclaimed.
 
-    def _pair_partners(self) -> list[Peer]:
-        """Return the partners that may count this node as their only peer: one may have retired the others unheard."""
-        partners = list(self._peers.partners.values())
-        return partners if len(partners) == 1 or all(peer.is_unreachable for peer in partners) else []
+        A missing partner may have retired the others unheard, or may never have met them.
+        """
+        partners, block = list(self._peers.partners.values()), self._table.get(index)
+        if len(partners) == 1 or all(peer.is_unreachable for peer in partners):
+            return partners
+        return [x for x in partners if x.is_unreachable and block is not None and x.failed_at <= block.claimed_since]
 
     def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may use its half, also one of an older release, which may be upgraded unheard."""

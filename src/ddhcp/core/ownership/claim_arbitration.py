@@ -14,13 +14,14 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm.wide import per_message
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
 from ..compat.capabilities import gives_consent, uses_arbiters
 from ..identity.peer import Peer
+from ..ipv6.prefix import BITS
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
 from ..membership.ring_placement import Placement
@@ -78,6 +79,17 @@ class ClaimArbitration(Component):
     @property
     def _requires_consent(self) -> bool:
         return self._context.has(Safeguard.ARBITERS) and self._context.assumes_partition
+
+    def halves(self, scope: ScopeNumber) -> bool:
+        """Return whether a scope has prefixes, of which a partner may take half unasked (``prefix_halves.py``)."""
+        plan, context = self._leases.plan, self._context
+        if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
+            return False
+        return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS
+
+    def is_halved(self, index: BlockIndex) -> bool:
+        """Return whether an address block lies in such a scope."""
+        return index > LOW_HALF and any(self.halves(scope) for scope in self._leases.plan.scopes_in(index))
 
     # --- finding arbiters --------------------------------------------------------------------------
 
@@ -264,9 +276,9 @@ class ClaimArbitration(Component):
         arbiters = self._arbiters_of(index, now)
         if uses_arbiters(peer) and self._context.address not in arbiters:
             return was_owner  # this node is not an arbiter of the block
-        first = self._peers.partners.get(arbiters[0])
-        if first is not None and first is not peer and first.is_unreachable and not was_owner:
-            return False  # the peer may never have met that partner, and would not ask it
+        missing = [x.address for x in self._peers.partners.values() if x is not peer and x.is_unreachable]
+        if not was_owner and any(self._may_use_unasked(node, index, now) for node in missing):
+            return False  # the peer may never have met that partner, and would not allow for it
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)
             return False
@@ -278,6 +290,11 @@ class ClaimArbitration(Component):
             until = now + self._context.silence_s
             self._persisted_claims.save_possible_owner(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
+
+    def _may_use_unasked(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
+        """Return whether a partner may have claimed a block as its share, or taken its half of the block."""
+        is_first = self._arbiters_of(index, now)[0] == node
+        return is_first or (self.is_halved(index) and self._may_arbitrate(node, index, now))
 
     def restore(self, claim: StoredClaim) -> None:
         """Load a consent to a peer's block claim that this node gave before its restart."""
