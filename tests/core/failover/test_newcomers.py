@@ -11,9 +11,9 @@ from support.virtual_lan import RANGE_SIZE, VirtualLan
 NEW = 2
 
 
-def after_unheard_leases(survivor):
+def after_unheard_leases(survivor, block_size=8):
     """Return a LAN on which the survivor's partner has claimed blocks unheard, and has died."""
-    lan, old = VirtualLan(pool=Pool(0x0A000080, 25, 8)), 1 - survivor
+    lan, old = VirtualLan(pool=Pool(0x0A000080, 25, block_size)), 1 - survivor
     lan.arrive(4)
     lan.partition()
     lan.run_for(30)
@@ -88,3 +88,16 @@ def test_only_the_old_servers_share_is_shown_as_withheld(survivor):
     assert withheld
     assert len(leased) > 12
     assert not withheld & leased
+
+
+@pytest.mark.parametrize("block_size", [8, 32])
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_predecessor(survivor, block_size):
+    lan = after_unheard_leases(survivor, block_size)
+    lan.retire(1 - survivor, at=survivor)
+    join(lan)
+    lan.kill(survivor)
+    lan.declare_down(survivor, at=NEW)
+    assert 0 not in lan.renew(list(lan.held))
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []

@@ -172,6 +172,8 @@ class Authority(Component):
         # The allocator rejoins with an empty disk and is cut off; after the lead time it leases the address again.
         if replicas.has_live(allocator) and self._waits.is_recovering(replicas, allocator, now):
             return False
+        if not replicas.has_live(allocator) and allocator in sets.unmet_members():
+            return True  # this node's predecessor, which its partner has declared down
         return self._partners.believes(None if allocator == NOBODY else allocator, now)
 
     def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:

@@ -177,7 +177,7 @@ class ReplicaSets:
 
     def _is_unmet(self, node: NodeIdentity) -> bool:
         peer = self._peers.get(node)
-        return peer is None or not (peer.capabilities or peer.partner_address)
+        return node != NOBODY and (peer is None or not (peer.capabilities or peer.partner_address))
 
     def check_invariants(self) -> None:
         """Raise ``InvariantError`` unless every set is well-formed and indexed by its peers."""
