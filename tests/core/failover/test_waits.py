@@ -247,3 +247,24 @@ def test_hosts_that_are_reserved_in_the_share_of_a_dead_partner_get_other_addres
     for host in hosts:
         assert lan.boot(host) or lan.boot(host)
     assert lan.held != hosts
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("verdict", [FaultyLan.declare_down, FaultyLan.retire])
+def test_a_verdict_on_a_stopped_partner_withholds_nothing_that_it_has_handed_over(verdict, restarts):
+    served = []
+    for has_verdict in (False, True):
+        lan = FaultyLan(pool=Pool(0x0A000080, 25, 8))
+        lan.arrive(4)
+        lan.stop(1)
+        if has_verdict:
+            verdict(lan, 1, at=0)
+        if restarts:
+            lan.start(0)
+        assert ("stopped" in lan.phases(0)) != has_verdict
+        served.append(len(lan.arrive(RANGE_SIZE)))
+    assert served[1] >= served[0] > RANGE_SIZE * 3 // 4
+    lan.partition()
+    lan.start(1)
+    lan.arrive(RANGE_SIZE, at=1)
+    assert lan.duplicates == []

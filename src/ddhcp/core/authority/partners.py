@@ -108,7 +108,7 @@ class Partners(Component):
     # --- what this node may do without a partner ----------------------------------------------------
 
     def is_stopped(self, peer: Peer) -> bool:
-        """Return whether a partner has left its share of the blocks to this node, which has all its records."""
+        """Return whether a partner has handed over and is not down. This node has all its records."""
         return self.state(peer) is STOPPED
 
     def has_not_run_since_handover(self, peer: Peer, restarted_at: float) -> bool:
@@ -346,7 +346,7 @@ class Partners(Component):
         if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
             off_since = max(off_since, self.served_in_place_until(peer))
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
-        peer.has_handed_over = False
+            peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
 
     def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
@@ -364,10 +364,10 @@ class Partners(Component):
                 self._context.internal_events.append(PeerChanged(peer))
 
     def restore(self, peer: Peer, row: StoredPeer) -> None:
-        """Load a peer's state from the store. Version 0.4 stored a stopped partner as down."""
+        """Load a peer's state. Version 0.4 stored a stopped partner as down, and has no ``served_until``."""
         peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
         peer.served_until = math.inf if row.served_until is None else row.served_until
         peer.has_handed_over, peer.takeover_rank = row.has_resigned, row.takeover_rank
         self.was_replaced = self.was_replaced or row.takeover_rank > TOGETHER
-        if row.is_down and not row.has_resigned:
+        if row.is_down and not (row.has_resigned and row.served_until is None):
             peer.gone_at = row.known_until

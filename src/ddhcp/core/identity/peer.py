@@ -61,7 +61,8 @@ class Peer:
     ``beacon_rank``: how far it serves without this node; None if its beacons do not tell.
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
 
-    ``has_handed_over``: it stopped cleanly, and has not replicated since. ``is_stopping``: its last SYNC said so.
+    ``has_handed_over``: it stopped cleanly, and has not replicated since. It claims no block, also once it is down.
+    ``is_stopping``: its last SYNC said that it stops.
     ``back_at``: its first beacon after that stop.
     ``protected_until``: until then it may have leases although it is down.
     ``served_until``: when it can last have granted one of those; infinity if that is unknown.

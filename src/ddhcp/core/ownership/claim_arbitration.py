@@ -16,7 +16,6 @@ from typing import Final
 
 from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm.wide import per_message
-from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
 from ..compat.capabilities import gives_consent, uses_arbiters
@@ -52,7 +51,6 @@ class ClaimArbitration(Component):
         self,
         state: State,
         standing: Standing,
-        partners: Partners,
         waits: Waits,
         discovery: PeerDiscovery,
         placement: Placement,
@@ -61,7 +59,6 @@ class ClaimArbitration(Component):
         super().__init__(state)
         self._waits = waits
         self._standing = standing
-        self._partners = partners
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
@@ -95,7 +92,7 @@ class ClaimArbitration(Component):
 
     def _may_be_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer may be a ddhcp node that claims blocks, possibly beyond a partition."""
-        is_running = (not peer.has_left or bool(peer.partner_address)) and not self._partners.is_stopped(peer)
+        is_running = (not peer.has_left or bool(peer.partner_address)) and not peer.has_handed_over
         return is_running and Peers.may_be_ddhcp(peer, now) and Peers.active_until(peer, self._context.silence_s) > now
 
     def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:
