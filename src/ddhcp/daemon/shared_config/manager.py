@@ -285,7 +285,7 @@ class ConfigManager:
             else:
                 if outcome.effective is not None:
                     self.save_error = outcome.save_error
-                    self._activate(outcome.effective, outcome.prepared or outcome.effective.config)
+                    self._activate(outcome.effective, outcome.prepared)
                 answer = outcome.edit
         finally:
             self._hosts = tuple(each for each in self._hosts if each.shared is self.shared)
@@ -295,10 +295,10 @@ class ConfigManager:
                 self._run_next()
             result.settle(answer)
 
-    def _activate(self, effective: Effective, config: NodeConfig) -> None:
+    def _activate(self, effective: Effective, prepared: NodeConfig | None = None) -> None:
         before = self.effective
         if effective.local is before.local:
-            self.runtime.activate(effective.settings, config)
+            self.runtime.activate(effective.settings, prepared or effective.config)
             self.effective = effective
             self.runtime.on_active()
         else:  # a reload finished meanwhile
