@@ -200,6 +200,12 @@ def test_setting_a_global_value_names_the_clients_that_do_not_get_it(cluster: Cl
     ]
 
 
+def test_an_infinite_lease_time_that_overrides_the_global_one_is_shown_as_a_word(cluster: Cluster) -> None:
+    cluster.run(0, "config-apply", toml=f'[[reservation]]\nmac = "{PRINTER}"\nlease-time = "infinite"\n')
+    (row,) = cluster.run(0, "config-set", values={"lease-time": "3h"})["overrides"]
+    assert row["value"] == '"infinite"'
+
+
 def test_one_more_reservation_reuses_the_others(cluster: Cluster) -> None:
     cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.9")
     (before,) = cluster.hosts[0].node.reservations()

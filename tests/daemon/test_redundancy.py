@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 
+from ddhcp.core import dotted
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.state.context import grace_period_s
@@ -298,3 +299,40 @@ def test_a_retired_peer_leaves_status_metrics_and_the_list_of_peers() -> None:
         lan.start(0)
     assert problem_names(Host(lan, 0)) == set()
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def test_retire_prints_the_wait_as_peer_down_does(capsys) -> None:
+    printed = []
+    for command in (commands.peer_down, commands.retire):
+        lan = pair()
+        kill(lan)
+        command(Host(lan, 0), Namespace(json=False, node=PEER))
+        printed.append(capsys.readouterr().out.splitlines()[1:])
+    assert printed[0] == printed[1]
+    assert "are withheld for another 10m" in printed[1][0]
+
+
+@pytest.mark.parametrize(("was_off", "cure"), [(False, "Only waiting helps"), (True, "`ddhcpctl end-wait` is safe")])
+def test_clients_that_go_unanswered_in_a_wait_are_reported_with_its_cure(was_off, cure) -> None:
+    lan = pair()
+    kill(lan)
+    if was_off:
+        lan.forget_absence(0)
+        lan.start(0)
+    lan.declare_down(1, at=0)
+    lan.arrive(RANGE_SIZE)
+    for _ in range(5):
+        assert not lan.boot(999)
+    texts = {each["name"]: each["text"] for each in Host(lan, 0).ask("status")["problems"]}
+    assert cure in texts["clients-unanswered"]
+
+
+def test_explain_calls_no_address_free_that_a_missing_partner_has_leased() -> None:
+    lan = pair()
+    lan.partition()
+    lan.run_for(90)
+    unheard = [dotted(lan.held[client]) for client in lan.arrive(40, at=1)]
+    said = " ".join(line for x in unheard for line in Host(lan, 0).ask("explain", subject=x)["because"])
+    assert "may have leased it unheard" in said
+    assert "it is free" not in said
+    assert "refused" not in said

@@ -502,6 +502,11 @@ class PeerDown(NamedNode):
     needs: list[Annotated[str, "A missing partner that must be back or declared down before the takeover"]]
 
 
+class Retired(NamedNode):
+    waits: NotRequired[list[RunningWait]]
+    takeover: NotRequired[Annotated[str | None, "The wait for the addresses of this peer, in words"]]
+
+
 class WaitsEnded(TypedDict):
     ended_s: Annotated[Count, "What was left of the longest wait"]
 

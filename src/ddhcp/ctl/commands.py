@@ -329,7 +329,10 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Remove a server that will not return from all nodes."""
-    return _run_and_report(daemon, options, "retire", "{peer} is retired on all servers.", node=options.node)
+    found = _run_and_report(daemon, options, "retire", "{peer} is retired on all servers.", node=options.node)
+    if not options.json and (takeover := found.get("takeover")):
+        print(takeover)
+    return found
 
 
 def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -298,6 +298,12 @@ class Inspection(Component):
         lease = self._leases.at(address)
         return lease.place if lease is not None else NO_PEER
 
+    def missing_allocator(self, address: Address) -> NodeIdentity:
+        """Return the node that may give a free address to a client, if that node is out of reach; else b""."""
+        is_stored = self._leases.has_block(self._context.pool.index_of(address))
+        peer = self._peers.get(self._leases.allocator(address)) if is_stored else None
+        return peer.address if peer is not None and peer.is_unreachable and not peer.has_handed_over else NO_PEER
+
     def sighting(self, address: Address) -> Sighting:
         """Return where and when the client of ``address`` was last seen."""
         lease = self._leases.at(address)

@@ -259,7 +259,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
         required=("form",),
     ),
     "peer-down": Command("PeerDown", _PEER | DRY_RUN, required=("node",)),
-    "retire": Command("NamedNode", _PEER | DRY_RUN, required=("node",)),
+    "retire": Command("Retired", _PEER | DRY_RUN, required=("node",)),
     "end-wait": Command("WaitsEnded", DRY_RUN),
     "test-alert": Command("AlertsTested"),
     "drain": Command("Draining", DRY_RUN),

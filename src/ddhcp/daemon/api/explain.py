@@ -115,15 +115,19 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     if host is not None:
         who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
-    elif block is None:
-        because.append("A client that requests the address is refused.")
     if address in node.held():
         because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
     elif reserved:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
         because += _describe_lease_and_location(known, inspect, now)
-    elif block is not None and block.state == BlockState.OURS:
+    elif allocator := inspect.missing_allocator(address):
+        because.append(
+            f"The address has no lease here, but {node_text(inspect, allocator)} may have leased it unheard."
+        )
+    elif block is None:
+        because.append("The address has no lease here.")
+    elif block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
     because += _describe_subnet(node, address, now)
     if (wait := inspect.wait_for(address, now)) is not None:
@@ -255,15 +259,12 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, insp
         case BlockState.OURS:
             if block.timeout_s <= 0:
                 return [f"{name} is ours, but the claim has expired and must be refreshed."]
-            return [
-                f"{name} is ours: this server announces it, and the claim lasts another {duration(block.timeout_s)}."
-            ]
+            return [f"{name} is ours: this server announces it, and the claim lasts {_claim_time(block)}."]
         case BlockState.CLAIMED:
             where = inspect.client_address(block.owner_address) or address_text(block.owner_address)
             return [
-                f"{name} belongs to server {block.owner_name or block.owner.hex()} at {where} for another "
-                f"{duration(block.timeout_s)}. That server and those with copies manage the leases; the others forward "
-                "requests to them."
+                f"{name} belongs to server {block.owner_name or block.owner.hex()} at {where} {_claim_time(block)}. "
+                "That server and those with copies manage the leases; the others forward requests to them."
             ]
         case BlockState.CLAIMING:
             return [
@@ -273,6 +274,10 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, insp
             return [f"{name} is being claimed by another server. Nothing is leased yet."]
         case _:
             return [f"{name} is never used: none of its addresses can be leased."]
+
+
+def _claim_time(block: BlockView) -> str:
+    return "without an end" if is_endless(block.timeout_s) else f"for another {duration(block.timeout_s)}"
 
 
 def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
@@ -305,8 +310,8 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
             rest = f" The lease would have run for another {left}." if left_s >= 1 else ""
             return (
                 f"The lease of {address} to {who} has ended here. Another server may have renewed it, so the "
-                "address is kept for that client until the servers agree, or for a lease time after one is declared "
-                f"down.{rest}"
+                "address is kept for that client until the servers agree, or at most for a lease time after one is "
+                f"declared down.{rest}"
             )
         case "released":
             return f"{address} was released by {who}; it is free, and that client is preferred for it."

@@ -17,6 +17,7 @@ from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, wait_s
 from .rows import mac_text
 from .subnets import networks_of, room_of
+from .waits import END_WAIT, can_be_ended
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -88,10 +89,8 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
             "is off and will stay off"
         )
     if left_s := wait_s(redundancy):
-        return (
-            f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. The "
-            "warning about that wait says what ends it"
-        )
+        cure = f"`ddhcpctl status` says when `{END_WAIT}` is safe" if can_be_ended(redundancy) else "Only waiting helps"
+        return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}"
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
         "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"

@@ -48,11 +48,17 @@ def declare_peer_down(
 
 def retire_peer(
     node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, evidence: Evidence, now: float
-) -> replies.NamedNode:
+) -> replies.Retired:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
     peer = _silent(_find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
-    return {"name": peer.name or None, "address": address_text(peer.address)}
+    view = node.inspect.redundancy(now)
+    return {
+        "name": peer.name or None,
+        "address": address_text(peer.address),
+        "waits": wait_rows(view),
+        "takeover": takeover_text(view),
+    }
 
 
 def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> replies.WaitsEnded:

@@ -51,6 +51,11 @@ def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
     ]
 
 
+def can_be_ended(view: RedundancyView) -> bool:
+    """Return whether the operator may know that a running wait is needless."""
+    return any(REASONS[wait.reason].needless_if for wait in view.waits)
+
+
 def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
 

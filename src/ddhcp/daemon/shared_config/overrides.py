@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from ...core.policy import INFINITE_LEASE_S
 from ...dhcp.constants import OPT_ROUTER
 from ...settings import Entries, Entry, Settings, dhcp
 from ...settings.options import code_of, codes_in, option_value
@@ -43,4 +44,6 @@ def _own_value(table: Entries, entry: Entry, key: str) -> str | None:
         routers = entry.get(dhcp.SUBNET_ROUTERS) if code == OPT_ROUTER and table is dhcp.SUBNET else ()
         return ", ".join(map(str, routers)) or None
     is_inherited = section == dhcp.GLOBAL_LEASE_TIME.table and any(each.name == name for each in table.profile)
-    return toml(to_toml_value(entry.values[name])) if is_inherited and name in entry.values else None
+    if not is_inherited or name not in entry.values:
+        return None
+    return toml("infinite" if entry.values[name] == INFINITE_LEASE_S else to_toml_value(entry.values[name]))
