@@ -143,10 +143,12 @@ class Components(State):
         self.persisted_peers = PersistedPeers(self, partners, detector)
         self.peer_log = PeerLog(self)
         self.strangers = Strangers(self, discovery, learning)
-        activity = self.activity = PeerActivity(self, sync, self.peer_log)
+        activity = self.activity = PeerActivity(self, partners, sync, self.peer_log)
 
         # ownership: block claims
-        arbitration = self.arbitration = ClaimArbitration(self, standing, waits, discovery, placement, persisted_claims)
+        arbitration = self.arbitration = ClaimArbitration(
+            self, standing, partners, waits, discovery, placement, persisted_claims
+        )
         claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
         self.claims = claims
         announcer = self.announcer = Announcer(self, discovery, claims)
@@ -189,7 +191,7 @@ class Components(State):
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
         takeover = AddressTakeover(self, partners, waits, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
-        halves = self._halves = PrefixHalves(self, waits, arbitration, unclaimed, publisher)
+        halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)
         self.supervisor = Supervisor(
             self,
             own_blocks,

@@ -111,6 +111,10 @@ class Partners(Component):
         """Return whether a partner has handed over and is not down. This node has all its records."""
         return self.state(peer) is STOPPED
 
+    def has_left_share(self, peer: Peer) -> bool:
+        """Return whether a partner has promised to claim no block. The promise holds when it is declared down."""
+        return peer.has_handed_over
+
     def has_not_run_since_handover(self, peer: Peer, restarted_at: float) -> bool:
         """Return whether this node has listened from a partner's clean stop to its restart, and has heard no beacon."""
         has_listened = self._context.has_clock_run_since(peer.stopped_at)
@@ -249,6 +253,10 @@ class Partners(Component):
         """Count a partner as stopped."""
         peer.has_handed_over, peer.back_at = True, math.inf
         self._context.internal_events.append(PeerChanged(peer))
+
+    def on_return(self, peer: Peer) -> None:
+        """Forget the handover of a peer that is down and is heard again: it finds a node that has taken over."""
+        peer.has_handed_over = False
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from ...primitives.digests import blake2b
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
+from ..authority.partners import Partners
 from ..authority.waits import Waits
 from ..bindings.record_publisher import REASSIGN, Publisher
 from ..bindings.unclaimed_blocks import UnclaimedBlocks
@@ -37,12 +38,14 @@ class PrefixHalves(Component):
     def __init__(
         self,
         state: State,
+        partners: Partners,
         waits: Waits,
         arbitration: ClaimArbitration,
         unclaimed: UnclaimedBlocks,
         publisher: Publisher,
     ) -> None:
         super().__init__(state)
+        self._partners = partners
         self._waits = waits
         self._arbitration = arbitration
         self._unclaimed = unclaimed
@@ -94,7 +97,7 @@ class PrefixHalves(Component):
 
     def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may use its half, also one of an older release, which may be upgraded unheard."""
-        if peer.has_handed_over or now >= self._waits.for_share(peer, replicas.index).ends_at:
+        if self._partners.has_left_share(peer) or now >= self._waits.for_share(peer, replicas.index).ends_at:
             return False
         return peer.address in replicas.members or peer.is_unreachable or peer.is_down
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import Claim
+from ..authority.partners import Partners
 from ..identity.peer import Peer
 from ..pool import Pool
 from ..state.claim_lifetime import longest_period_s, longest_silence_s
@@ -19,8 +20,9 @@ from .peer_log import PeerLog
 class PeerActivity(Component):
     """Updates the peer table from received messages and block claims."""
 
-    def __init__(self, state: State, sync: ClaimSync, peer_log: PeerLog) -> None:
+    def __init__(self, state: State, partners: Partners, sync: ClaimSync, peer_log: PeerLog) -> None:
         super().__init__(state)
+        self._partners = partners
         self._sync = sync
         self._peer_log = peer_log
 
@@ -29,6 +31,8 @@ class PeerActivity(Component):
         known = self._peers.get(source)
         if known is not None and not known.partner_address and not Peers.is_alive(known, received_at):
             self._replica_sets.review_incomplete()  # it was passed over while it was silent
+        if known is not None and known.is_down:
+            self._partners.on_return(known)
         peer = self._peers.note_message(source, node_id, received_at)
         if home is not peer.home:
             self._peers.set_home(peer, home)

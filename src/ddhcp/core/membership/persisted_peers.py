@@ -96,7 +96,7 @@ class PersistedPeers(Component):
 
     def _state_of(self, peer: Peer) -> tuple[object, ...]:
         return (
-            peer.partner_address, peer.gone_at, peer.has_handed_over, peer.protected_until,
+            peer.partner_address, peer.gone_at, self._partners.has_left_share(peer), peer.protected_until,
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
             bool(peer.partner_address) and peer.has_failed, peer.served_until, peer.takeover_rank,
         )  # fmt: skip
@@ -172,7 +172,7 @@ class PersistedPeers(Component):
         return StoredPeer(
             peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down,
             b"" if locator == peer.address else locator, peer.capabilities, self._detector.silent_s(peer, now),
-            peer.sequence, peer.has_handed_over,
+            peer.sequence, self._partners.has_left_share(peer),
             peer.protected_until if peer.protected_until > now else None, self._peers.retired.get(peer.address),
             peer.served_until if peer.served_until < math.inf else None, peer.takeover_rank,
         )  # fmt: skip

@@ -16,6 +16,7 @@ from typing import Final
 
 from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity, ScopeNumber
 from ...swarm.wide import per_message
+from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
 from ..compat.capabilities import gives_consent, uses_arbiters
@@ -51,6 +52,7 @@ class ClaimArbitration(Component):
         self,
         state: State,
         standing: Standing,
+        partners: Partners,
         waits: Waits,
         discovery: PeerDiscovery,
         placement: Placement,
@@ -59,6 +61,7 @@ class ClaimArbitration(Component):
         super().__init__(state)
         self._waits = waits
         self._standing = standing
+        self._partners = partners
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
@@ -92,7 +95,7 @@ class ClaimArbitration(Component):
 
     def _may_be_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer may be a ddhcp node that claims blocks, possibly beyond a partition."""
-        is_running = (not peer.has_left or bool(peer.partner_address)) and not peer.has_handed_over
+        is_running = (not peer.has_left or bool(peer.partner_address)) and not self._partners.has_left_share(peer)
         return is_running and Peers.may_be_ddhcp(peer, now) and Peers.active_until(peer, self._context.silence_s) > now
 
     def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:

@@ -51,8 +51,6 @@ class Peers:
                 self._evict_one()
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
         peer.node_id = node_id
-        if peer.has_handed_over and peer.is_down:  # it returns to a node that has taken over
-            peer.has_handed_over = False
         peer.has_left, peer.gone_at, peer.silent_since = False, math.inf, math.inf
         if self.retired:
             self.retired.pop(address, None)
