@@ -151,6 +151,37 @@ def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(d
     assert len(distinct(routers + fill(lan, None))) == 15
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("dead", "site"), [(0, 2), (0, 3), (1, 4)])
+@pytest.mark.parametrize("steps", ["retire join kill", "fill retire join kill down", "join kill down"])
+def test_a_replacement_that_is_left_alone_takes_nothing_of_its_predecessors_half(dead, site, steps, restarts):
+    lan, new, survivor = lan_with(2, WHOLE), {f"2001:db8:{site}::": FOREVER}, 1 - dead
+    config = replace(lan.nodes[0].config, policy=replace(lan.nodes[0].config.policy, subnets6=()))
+    lan.partition()
+    lan.set_prefixes(new)
+    unheard, routers = fill(lan, dead), []
+    lan.kill(dead)
+    lan.partition(False)
+    for step in steps.split():
+        if step == "join":
+            lan.add(Node(config, random.Random(1)), like=survivor)
+            lan.start(2)
+        elif step == "fill":
+            routers += fill(lan, survivor)
+        elif step == "kill":
+            lan.kill(survivor)
+        elif step == "retire":
+            lan.retire(dead, at=survivor)
+        else:
+            lan.declare_down(survivor, at=2)
+        lan.run_for(20)
+    if restarts:
+        lan.start(2)
+        lan.run_for(120)
+    assert len(distinct(routers + fill(lan, 2) + unheard)) >= len(unheard) > 0
+
+
 @pytest.mark.parametrize("site", [2, 3, 7])
 @pytest.mark.interpreted
 def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_takeover(site, monkeypatch):
