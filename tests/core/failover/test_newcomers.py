@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core import Node
 from ddhcp.core.pool import Pool
-from support.virtual_lan import RANGE_SIZE, VirtualLan
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
 
 NEW = 2
 
@@ -101,3 +101,30 @@ def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_prede
     assert 0 not in lan.renew(list(lan.held))
     lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_an_old_server_that_was_never_declared_down_keeps_its_share_however_long_it_is_missing(survivor):
+    lan, old = VirtualLan(pool=Pool(0x0A000080, 25, 8)), 1 - survivor
+    lan.arrive(4)
+    lan.kill(old)
+    join(lan)
+    lan.run_for(30)
+    lan.partition()
+    lan.start(old)
+    lan.run_for(700)
+    assert lan.arrive(RANGE_SIZE, at=NEW)
+    assert lan.arrive(RANGE_SIZE, at=old)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor):
+    lan = after_unheard_leases(survivor)
+    join(lan)
+    lan.run_for(30)
+    lan.kill(survivor)
+    lan.run_for(5 * LEASE_S)
+    for client in list(lan.held):
+        lan.release(lan.held.pop(client))
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE

@@ -162,9 +162,8 @@ class Waits(Component):
         return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
 
     def for_unmet_share(self, index: BlockIndex) -> Wait:
-        """Return the least wait for a block that a partner may have claimed which this node has never met."""
-        until = self._unmet_partner_until()
-        return Wait(UNREPLICATED, (until if until < math.inf else self._context.started_at) + self._times.lead_s(index))
+        """Return the least wait for the share of a member that this node has never met; endless unless it is down."""
+        return Wait(UNREPLICATED, self._unmet_partner_until() + self._times.lead_s(index))
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
         """Return whether the servers that have met such a partner may know of a longer wait."""

@@ -86,9 +86,9 @@ class WaitInspection(Component):
         if self._standing.is_back_from_stop:  # it has left its own share to its partners
             return self._for_shares(index, list(self._peers.partners.values()))
         wait = self._for_shares(index, self._arbitration.missing_arbiters(index, now))
-        unmet = list(self._replica_sets.unmet_members())
-        if unmet and self._placement.was_share_of(unmet, index):
-            return wait.or_longer(self._waits.for_unmet_share(index))
+        unmet, unmet_wait = list(self._replica_sets.unmet_members()), self._waits.for_unmet_share(index)
+        if unmet and unmet_wait.ends_at < math.inf and self._placement.was_share_of(unmet, index):
+            return wait.or_longer(unmet_wait)
         return wait
 
     def _for_shares(self, index: BlockIndex, partners: list[Peer]) -> Wait:
