@@ -103,13 +103,17 @@ def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_prede
     assert lan.duplicates == []
 
 
+@pytest.mark.parametrize("survivor_is_down", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
-def test_an_old_server_that_was_never_declared_down_keeps_its_share_however_long_it_is_missing(survivor):
+def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survivor_is_down):
     lan, old = VirtualLan(pool=Pool(0x0A000080, 25, 8)), 1 - survivor
     lan.arrive(4)
     lan.kill(old)
     join(lan)
     lan.run_for(30)
+    if survivor_is_down:
+        lan.kill(survivor)
+        lan.declare_down(survivor, at=NEW)
     lan.partition()
     lan.start(old)
     lan.run_for(700)
@@ -118,13 +122,17 @@ def test_an_old_server_that_was_never_declared_down_keeps_its_share_however_long
     assert lan.duplicates == []
 
 
+@pytest.mark.parametrize("has_timer", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
-def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor):
+def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):
     lan = after_unheard_leases(survivor)
     join(lan)
     lan.run_for(30)
     lan.kill(survivor)
-    lan.run_for(5 * LEASE_S)
+    if not has_timer:
+        for old in (0, 1):
+            lan.declare_down(old, at=NEW)
+    lan.run_for((5 if has_timer else 1.1) * LEASE_S)
     for client in list(lan.held):
         lan.release(lan.held.pop(client))
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE

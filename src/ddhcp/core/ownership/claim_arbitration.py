@@ -163,7 +163,10 @@ class ClaimArbitration(Component):
         return not self._waits.may_others_wait(index, now) or self._lacks_arbiter(index, now)
 
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
-        return any(self._is_silent(peer, now) for peer in self._required_peers(index, now))
+        required = self._required_peers(index, now)
+        if not required:  # no node is left that could answer for a member that this node has never met
+            return now < self._waits.for_unmet_share(index).ends_at
+        return any(self._is_silent(peer, now) for peer in required)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
