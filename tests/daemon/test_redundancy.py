@@ -336,3 +336,19 @@ def test_explain_calls_no_address_free_that_a_missing_partner_has_leased() -> No
     assert "may have leased it unheard" in said
     assert "it is free" not in said
     assert "refused" not in said
+    kill(lan)
+    lan.declare_down(1, at=0)
+    said = " ".join(line for x in unheard for line in Host(lan, 0).ask("explain", subject=x)["because"])
+    assert "are withheld" in said
+    assert "it is free" not in said
+    assert "refused" not in said
+
+
+def test_a_retired_server_is_not_said_to_be_configured_differently() -> None:
+    lan = pair()
+    lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, lease_time_s=2 * lan.nodes[0].config.lease_time_s)))
+    lan.run_for(30)
+    assert "plans-differ" in problem_names(Host(lan, 0))
+    kill(lan)
+    lan.retire(1, at=0)
+    assert "plans-differ" not in problem_names(Host(lan, 0))

@@ -84,6 +84,7 @@ class Inspection(Component):
         self._arbitration = components.arbitration
         self._holds = components.own_blocks.holds
         self._authority = components.authority
+        self._partners = components.partners
         self._redundancy = RedundancyInspection(components)
         self._channels = components.channels
         self._claims = components.claims
@@ -303,6 +304,10 @@ class Inspection(Component):
         is_stored = self._leases.has_block(self._context.pool.index_of(address))
         peer = self._peers.get(self._leases.allocator(address)) if is_stored else None
         return peer.address if peer is not None and peer.is_unreachable and not peer.has_handed_over else NO_PEER
+
+    def believes_clients(self, now: float) -> bool:
+        """Return whether a client may renew an address that this node does not know, because a partner is silent."""
+        return self._partners.believes(None, now)
 
     def sighting(self, address: Address) -> Sighting:
         """Return where and when the client of ``address`` was last seen."""

@@ -108,8 +108,8 @@ def _differences(node: Node, now: float) -> Iterator[Problem]:
     differences = node.subnets.differences()
     if not differences:
         return
-    absent = {peer.address for peer in node.inspect.known_peers(now) if peer.state != "up"}  # updated on return
-    for address, found in [each for each in differences.items() if each[0] not in absent][:MAX_NAMED]:
+    present = {peer.address for peer in node.inspect.known_peers(now) if peer.state == "up"}  # others are updated later
+    for address, found in [each for each in differences.items() if each[0] in present][:MAX_NAMED]:
         text = f"Server {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
         yield finding("plans-differ", text)
 
