@@ -40,7 +40,7 @@ IS_INTACT: Final = 8  # the sender rejoins with all the records that it had as a
 MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
 COVERS_LOSSES: Final = 16  # the sender has every lease replicated by members that are now down
 CONFIRMS_CLAIM: Final = 32  # the receiver's claim on the block is certainly still valid at the sender
-IS_FENCED: Final = 64  # the sender may have been declared down without knowing it
+IS_FENCED: Final = 64  # the sender may have been declared down without knowing it, or has missed a member's leases
 HAS_OWN_GRANTS: Final = 128  # the sender still has every lease that it granted before its latest loss
 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")

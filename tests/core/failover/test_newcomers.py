@@ -1,12 +1,15 @@
 """A server that joins while another is missing leaves alone what that one may have claimed unheard."""
 
 import random
+from dataclasses import replace
 
 import pytest
 
 from ddhcp.core import Node
+from ddhcp.core import events as e
+from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.pool import Pool
-from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 NEW = 2
 
@@ -28,19 +31,32 @@ def join(lan):
     lan.start(NEW)
 
 
+def perform(lan, survivor, steps):
+    """Carry out the steps of a replacement. "kill" and "stop" concern the survivor, and "restart" the new server."""
+    old = 1 - survivor
+    actions = {
+        "retire": lambda: lan.retire(old, at=survivor),
+        "join": lambda: join(lan),
+        "restart": lambda: lan.start(NEW),
+        "kill": lambda: lan.kill(survivor),
+        "stop": lambda: lan.stop(survivor),
+        "survivor-down": lambda: lan.declare_down(survivor, at=NEW),
+        "survivor-retired": lambda: lan.retire(survivor, at=NEW),
+        "wait": lambda: lan.run_for(700),
+        "old-down": lambda: lan.declare_down(old, at=NEW),
+        "end-wait": lambda: lan.feed(NEW, e.EndWaits()),
+    }
+    for step in steps.split():
+        actions[step]()
+        lan.run_for(20)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire", "join", "retire join restart", "retire join kill"])
 def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor, steps):
     lan = after_unheard_leases(survivor)
-    actions = {
-        "retire": lambda: lan.retire(1 - survivor, at=survivor),
-        "join": lambda: join(lan),
-        "restart": lambda: lan.start(NEW),
-        "kill": lambda: lan.kill(survivor),
-    }
-    for step in steps.split():
-        actions[step]()
+    perform(lan, survivor, steps)
     assert lan.arrive(RANGE_SIZE, at=NEW)
     assert lan.duplicates == []
 
@@ -136,3 +152,123 @@ def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survi
     for client in list(lan.held):
         lan.release(lan.held.pop(client))
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+def after_service_alone(survivor):
+    """Return a LAN on which the survivor was off while its partner granted leases of full length, and died."""
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    lan.arrive(4)
+    lan.stop(survivor)
+    assert lan.renew(lan.arrive(60)) == {LEASE_S}
+    lan.kill(1 - survivor)
+    lan.start(survivor)
+    lan.run_for(120)
+    return lan
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "retire join",
+        "join retire",
+        "retire join kill",
+        "retire join stop",
+        "retire join kill survivor-down",
+        "join retire restart kill survivor-down",
+        "join kill survivor-down old-down",
+        "retire join kill survivor-retired",
+        "join stop survivor-retired wait restart",
+    ],
+)
+def test_a_replacement_waits_as_long_as_a_survivor_that_has_missed_leases(survivor, steps):
+    lan = after_service_alone(survivor)
+    perform(lan, survivor, steps)
+    lan.run_for(700)
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["retire join", "join retire"])
+def test_a_replacement_does_not_vouch_for_a_survivor_whose_power_was_cut(survivor, steps):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    lan.arrive(4)
+    lan.kill(survivor)
+    lan.kill(1 - survivor)
+    lan.forget_absence(survivor)
+    lan.start(survivor)
+    lan.run_for(120)
+    perform(lan, survivor, steps)
+    assert max(wait.ends_s for wait in lan.nodes[survivor].inspect.redundancy(lan.now).waits) > 0.9 * LEASE_S
+    lan.run_for(1.1 * LEASE_S)
+    assert {node.inspect.redundancy(lan.now).standing for node in (lan.nodes[survivor], lan.nodes[NEW])} == {"current"}
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize(
+    ("steps", "wait_s"),
+    [
+        ("retire join kill survivor-down", 700),
+        ("join retire kill survivor-down", 700),
+        ("join kill survivor-down old-down end-wait", 0),
+    ],
+)
+def test_a_replacement_that_is_left_alone_waits_no_longer_than_it_must(survivor, steps, wait_s):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    lan.arrive(4)
+    lan.kill(1 - survivor)
+    perform(lan, survivor, steps)
+    lan.run_for(wait_s)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def reserve(lan, addresses):
+    """Reserve each address for a new host on the running servers, and return the hosts with their addresses."""
+    hosts = dict(enumerate(addresses, 900))
+    policy = Policy(reservations=tuple(Reservation((mac(host),), address=x) for host, x in hosts.items()))
+    for number in set(range(len(lan.nodes))) - lan.stopped:
+        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, policy=policy)))
+    lan.run_for(20)
+    return hosts
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("retire join", ""),
+        ("retire", "join"),
+        ("retire join", "restart"),
+        ("join", "kill"),
+        ("join", "kill survivor-down old-down"),
+    ],
+)
+def test_a_reservation_takes_no_address_from_a_client_of_the_predecessor(survivor, before, after):
+    lan = after_unheard_leases(survivor)
+    perform(lan, survivor, before)
+    hosts = reserve(lan, list(lan.held.values())[4::7])
+    perform(lan, survivor, after)
+    for host in hosts:
+        assert lan.boot(host) or lan.boot(host)
+        lan.boot(host, at=NEW)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("wait_s", [0, 700])
+def test_hosts_that_the_predecessor_knew_get_their_addresses_after_a_replacement(survivor, wait_s):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    lan.arrive(4)
+    hosts = reserve(lan, sorted(set(range(0x0A000083, 0x0A0000FF, 5)).difference(lan.held.values())))
+    lan.run_for(120)
+    lan.kill(1 - survivor)
+    perform(lan, survivor, "retire join")
+    lan.run_for(wait_s)
+    for host, address in hosts.items():
+        assert lan.boot(host) or lan.boot(host)
+        assert lan.held[host] == address

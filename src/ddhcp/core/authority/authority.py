@@ -214,14 +214,16 @@ class Authority(Component):
             return self.owner_address(index)
         lease = self._leases.at(address)
         if lease is not None and is_taken(lease.state) and not lease.ending.has_agreed:
-            is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state)
+            is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state, now)
             if not is_void_offer:  # else the address is as free as before, and its allocator decides
                 return None if self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
-        if lease is not None and lease.ending.has_agreed and not self.is_reserved_everywhere(address, replicas):
+        if lease is not None and lease.ending.has_agreed and not self.is_reserved_everywhere(address, replicas, now):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
-        if self._may_bind(address, state):
+        if self._may_bind(address, state, now):
             return SELF
+        if self._leases.plan.reservation(address) is not None and now < self._waits.for_unmet_share(index).ends_at:
+            return next((peer.address for peer in replicas.current_peers()), None)  # it has met the predecessor
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
@@ -238,13 +240,13 @@ class Authority(Component):
         replicas = self._replica_sets.at(lease.address)
         if has_run_out and replicas.syncing_since is not None:
             return True
-        return self.is_in_doubt(lease.address, now) and not self.is_reserved_everywhere(lease.address, replicas)
+        return self.is_in_doubt(lease.address, now) and not self.is_reserved_everywhere(lease.address, replicas, now)
 
-    def _may_bind(self, address: Address, state: AuthorityState) -> bool:
+    def _may_bind(self, address: Address, state: AuthorityState, now: float) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""
         if self._leases.allocator(address) == SELF and (state.is_allocating or state is states.HELD):
             return True
-        return self.is_reserved_everywhere(address, self._replica_sets.at(address))
+        return self.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
     def may_have_unknown_lease(self, address: Address, now: float) -> bool:
         """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
@@ -279,15 +281,19 @@ class Authority(Component):
         # Rule 8. A partner dies; the operator adds a host; the hosts that the partner knows must keep their addresses.
         return not plan_differs(peer) or self._alike_at.get(peer.address) == peer.heard_at
 
-    def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None) -> bool:
+    def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None, now: float) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""
         plan = self._leases.plan
         if plan.reservation(address) is None or (
             replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)
         ):
             return False
+        if not plan.is_in_ranges(address):
+            return True
+        if now < self._waits.for_unmet_share(self._context.pool.index_of(address)).ends_at:
+            return False  # this node cannot tell which reservations its predecessor knew
         known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
         # A stopped partner learns of it when it returns. Until then it allocates only the few addresses that it kept.
         peers = [peer for peer in peers if not self._partners.is_stopped(peer)]
-        return not plan.is_in_ranges(address) or all(self._was_alike(x) and x.heard_at >= known_at for x in peers)
+        return all(self._was_alike(x) and x.heard_at >= known_at for x in peers)

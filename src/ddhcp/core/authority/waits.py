@@ -162,8 +162,11 @@ class Waits(Component):
         return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
 
     def for_unmet_share(self, index: BlockIndex) -> Wait:
-        """Return the least wait for the share of a member that this node has never met; endless unless it is down."""
-        return Wait(UNREPLICATED, self._unmet_partner_until() + self._times.lead_s(index))
+        """Return the wait for the leases of a member that this node has never met; endless unless it is down."""
+        until = self._unmet_partner_until()
+        if until > -math.inf and self._replica_sets.may_lack_leases_of_unmet():
+            return Wait(TWO_LOSSES, until + self._times.unknown_lease_s(index))
+        return Wait(UNREPLICATED, until + self._times.lead_s(index))
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
         """Return whether the servers that have met such a partner may know of a longer wait."""
@@ -171,7 +174,9 @@ class Waits(Component):
         return until > -math.inf and now < until + self._times.unknown_lease_s(index)
 
     def _unmet_partner_until(self) -> float:
-        unmet = self._replica_sets.unmet_members() if self._peers.partners else None
+        peers = self._peers
+        has_retired_all = bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
+        unmet = self._replica_sets.unmet_members() if peers.partners or has_retired_all else None
         return max(unmet.values()) if unmet else -math.inf
 
     def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:

@@ -183,7 +183,7 @@ class LeaseTimes(Component):
         else:
             replicas = self._replica_sets.at(address)
             needs_replica = term_s > config.lead_time_s and not self._authority.is_reserved_everywhere(
-                address, replicas
+                address, replicas, now
             )
         return needs_replica and self._partners.need_lead_time(self._replica_sets.at(address), now)
 

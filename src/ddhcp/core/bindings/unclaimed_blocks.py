@@ -30,7 +30,7 @@ class UnclaimedBlocks(Component):
     def open_reserved(self, address: Address, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
         index = self._context.pool.index_of(address)
-        if self._is_unserved(index, now) and self._authority.is_reserved_everywhere(address, None):
+        if self._is_unserved(index, now) and self._authority.is_reserved_everywhere(address, None, now):
             owner = self._authority.owner_address(index)
             self._open(index, [peer for peer in self._peers.partners.values() if peer.address == owner])
 

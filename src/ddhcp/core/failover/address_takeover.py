@@ -66,10 +66,16 @@ class AddressTakeover(Component):
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
         complete_at = self._waits.for_full_copy(replicas).ends_at
-        if replicas.losses() > 1 and complete_at > now:
+        if (replicas.losses() > 1 or not self._is_vouched_for(replicas)) and complete_at > now:
             return complete_at
         self._replica_sets.cover(replicas)
         return math.inf
+
+    def _is_vouched_for(self, replicas: ReplicaSet) -> bool:
+        """Return False if this node knows a lost member only through partners that may have missed its leases."""
+        sources = [peer for peer in replicas.peers if peer.partner_address]
+        has_unmet = any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
+        return not (has_unmet and sources and all(peer.is_unconfirmed for peer in sources))
 
     def allocates_from(self, replicas: ReplicaSet, node: NodeIdentity) -> float:
         """Return from when another member may allocate its free addresses; infinity while it lacks records."""

@@ -164,9 +164,11 @@ class ClaimArbitration(Component):
 
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
         required = self._required_peers(index, now)
-        if not required:  # no node is left that could answer for a member that this node has never met
-            return now < self._waits.for_unmet_share(index).ends_at
-        return any(self._is_silent(peer, now) for peer in required)
+        return any(self._is_silent(peer, now) for peer in required) or self.waits_for_unmet(index, now)
+
+    def waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
+        """Return whether a member that this node has never met may own a block, and no arbiter is left to ask."""
+        return now < self._waits.for_unmet_share(index).ends_at and not self._required_peers(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
@@ -295,9 +297,9 @@ class ClaimArbitration(Component):
         return True
 
     def _may_use_unasked(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
-        """Return whether a partner may have claimed a block as its share, or taken its half of the block."""
-        is_first = self._arbiters_of(index, now)[0] == node
-        return is_first or (self.is_halved(index) and self._may_arbitrate(node, index, now))
+        """Return whether a partner may have claimed a block as its share or this node's, or taken half of it."""
+        is_open = self._standing.is_back_from_stop or self.is_halved(index)
+        return self._arbiters_of(index, now)[0] == node or (is_open and self._may_arbitrate(node, index, now))
 
     def restore(self, claim: StoredClaim) -> None:
         """Load a consent to a peer's block claim that this node gave before its restart."""

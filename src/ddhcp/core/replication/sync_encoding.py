@@ -101,14 +101,17 @@ class Encoder(Component):
         section.answers = update.answers
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
-        if update.answers and not replicas.uncovered():
+        is_confirmed = self._standing.state.is_confirmed
+        if update.answers and is_confirmed and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
         block = self._table.get(replicas.index) if update.answers else None
         if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
             section.flags |= wire.CONFIRMS_CLAIM
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
-        if replicas.is_fenced or not self._standing.state.is_confirmed:
+        # A newcomer has only its partner's records, so it must not confirm that partner in a missing member's place.
+        is_newcomer = bool(self._peers.partners) and self._replica_sets.may_lack_leases_of_unmet()
+        if replicas.is_fenced or not is_confirmed or is_newcomer:
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE

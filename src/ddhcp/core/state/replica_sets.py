@@ -129,6 +129,7 @@ class ReplicaSets:
         self._sets: dict[BlockIndex, ReplicaSet] = {}
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
         self._down_at: OrderedDict[NodeIdentity, float] = OrderedDict()  # of former members, in any set
+        self._uncovered: dict[BlockIndex, list[NodeIdentity]] = {}  # only the sets that have such members
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -172,10 +173,15 @@ class ReplicaSets:
 
     def unmet_members(self) -> dict[NodeIdentity, float]:
         """Return the nodes that this node has never met, and until when each was a member; infinity if it still is."""
-        former = {node: at for node, at in self._down_at.items() if self._is_unmet(node)}
-        return former | {node: math.inf for node in self._by_peer if self._is_unmet(node)}
+        former = {node: at for node, at in self._down_at.items() if self.is_unmet(node)}
+        return former | {node: math.inf for node in self._by_peer if self.is_unmet(node)}
 
-    def _is_unmet(self, node: NodeIdentity) -> bool:
+    def may_lack_leases_of_unmet(self) -> bool:
+        """Return whether a node that this node has never met is a member, or is down and its loss is not covered."""
+        return any(self.is_unmet(node) for nodes in (self._by_peer, *self._uncovered.values()) for node in nodes)
+
+    def is_unmet(self, node: NodeIdentity) -> bool:
+        """Return whether this node knows another only as a member of its replica sets."""
         peer = self._peers.get(node)
         return node != NOBODY and (peer is None or not (peer.capabilities or peer.partner_address))
 
@@ -378,6 +384,7 @@ class ReplicaSets:
         member = replicas.members[node]
         if member.lost_at is not None and not member.is_cleared:
             replicas.members[node] = replace(member, is_cleared=True)
+            self._down_at.pop(node, None)
             self.save(replicas)
 
     def note_contender(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
@@ -430,8 +437,13 @@ class ReplicaSets:
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
         for member in replicas.members.values():
-            if member.state == DOWN and _lost_at(member) > self._down_at.get(member.node, -math.inf):
+            is_lost = member.state == DOWN and not member.is_cleared
+            if is_lost and _lost_at(member) > self._down_at.get(member.node, -math.inf):
                 remember(self._down_at, member.node, _lost_at(member), MAX_MEMBERS)
+        if uncovered := [member.node for member in replicas.uncovered()]:
+            self._uncovered[replicas.index] = uncovered
+        else:
+            self._uncovered.pop(replicas.index, None)
         replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER
