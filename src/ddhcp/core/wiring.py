@@ -165,7 +165,7 @@ class Components(State):
         )
 
         # replication: replica selection and the exchange of lease records
-        encoder = Encoder(self, standing, partners)
+        encoder = Encoder(self, standing, partners, waits)
         data_loss = self.data_loss = DataLoss(self, standing)
         channels = self.channels = Channels(self, partners, detector, encoder, data_loss)
         selector = ReplicaSelector(self, placement, detector, channels)

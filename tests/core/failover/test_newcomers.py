@@ -27,8 +27,15 @@ def after_unheard_leases(survivor, block_size=8):
 
 
 def join(lan):
-    lan.add(Node(lan.nodes[0].config, random.Random(1)))
-    lan.start(NEW)
+    """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it has the configuration."""
+    config = lan.nodes[0].config
+    lan.add(Node(replace(config, lease_time_s=300), random.Random(1)))
+    lan.feed(NEW, lan.disks[NEW].start_event())
+    lan.feed(NEW, e.ServerLinkUp(lan.server_mac(NEW), lan.addresses[NEW]))
+    lan.run_for(5)
+    lan.feed(NEW, e.Reconfigure(config))
+    lan.feed(NEW, e.ClientLinkUp(lan.client_link(NEW)))
+    lan.run_for(15)
 
 
 def perform(lan, survivor, steps):
@@ -179,6 +186,7 @@ def after_service_alone(survivor):
         "join retire restart kill survivor-down",
         "join kill survivor-down old-down",
         "retire join kill survivor-retired",
+        "retire wait wait join kill survivor-down",
         "join stop survivor-retired wait restart",
     ],
 )

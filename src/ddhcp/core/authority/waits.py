@@ -164,9 +164,13 @@ class Waits(Component):
     def for_unmet_share(self, index: BlockIndex) -> Wait:
         """Return the wait for the leases of a member that this node has never met; endless unless it is down."""
         until = self._unmet_partner_until()
-        if until > -math.inf and self._replica_sets.may_lack_leases_of_unmet():
+        if until > -math.inf and self.lacks_confirmation():
             return Wait(TWO_LOSSES, until + self._times.unknown_lease_s(index))
         return Wait(UNREPLICATED, until + self._times.lead_s(index))
+
+    def lacks_confirmation(self) -> bool:
+        """Return whether this node has joined beside a missing member, and may lack that member's leases."""
+        return self._may_be_partner() and self._replica_sets.may_lack_leases_of_unmet()
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
         """Return whether the servers that have met such a partner may know of a longer wait."""
@@ -174,10 +178,17 @@ class Waits(Component):
         return until > -math.inf and now < until + self._times.unknown_lease_s(index)
 
     def _unmet_partner_until(self) -> float:
+        unmet = self._replica_sets.unmet_members() if self._may_be_partner() else None
+        if not unmet:
+            return -math.inf
+        return max(unmet.values()) if self._context.served else math.inf  # the lease times come with the client link
+
+    def _may_be_partner(self) -> bool:
+        """Return False in a mesh. A server that joins gets its client link late, and may outlive its last partner."""
         peers = self._peers
-        has_retired_all = bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
-        unmet = self._replica_sets.unmet_members() if peers.partners or has_retired_all else None
-        return max(unmet.values()) if unmet else -math.inf
+        if peers.partners or not self._context.served:
+            return True
+        return bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
 
     def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
         return peer.served_until + self._times.unknown_lease_s(index)

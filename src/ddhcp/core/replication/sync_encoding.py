@@ -13,6 +13,7 @@ from ...swarm.identity import ENVELOPE_OVERHEAD
 from ...swarm.sync import AddressRecord, BlockSection
 from ..authority.partners import Partners
 from ..authority.standing import Standing
+from ..authority.waits import Waits
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
@@ -30,8 +31,9 @@ def _whole(seconds: float) -> int:
 class Encoder(Component):
     """Encodes lease records for replication: times become durations, and this node is named by its address."""
 
-    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
+    def __init__(self, state: State, standing: Standing, partners: Partners, waits: Waits) -> None:
         super().__init__(state)
+        self._waits = waits
         self._standing = standing
         self._partners = partners
 
@@ -110,8 +112,7 @@ class Encoder(Component):
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
         # A newcomer has only its partner's records, so it must not confirm that partner in a missing member's place.
-        is_newcomer = bool(self._peers.partners) and self._replica_sets.may_lack_leases_of_unmet()
-        if replicas.is_fenced or not is_confirmed or is_newcomer:
+        if replicas.is_fenced or not is_confirmed or (update.answers and self._waits.lacks_confirmation()):
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
