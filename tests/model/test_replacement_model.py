@@ -1,0 +1,27 @@
+"""Verify the rules for a server that joins beside a missing one with SPIN, and show that each is necessary."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from test_failover_model import MODEL, check
+
+pytestmark = pytest.mark.slow
+
+_DEFINITIONS = (MODEL / "replacement.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
+RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+
+
+@pytest.mark.parametrize("returns", [0, 1])
+def test_no_lease_of_the_old_server_is_given_to_another_client(returns: int) -> None:
+    result = check(f"replacement RETURNS={returns}", "-O0")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_omitting_a_rule_for_a_replacement_gives_a_duplicate(rule: str) -> None:
+    result = check(f"replacement RETURNS={int(rule == 'NEWCOMER_ASKS')} WITHOUT={rule}", "-O0")
+    assert result.returncode == 1, result.stdout + result.stderr
+    assert "to client 1" in result.stdout
+    assert "to client 2" in result.stdout
