@@ -173,7 +173,7 @@ test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newe
 		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
 		tests/packaging/test_install.py tests/daemon/test_setup_parts.py tests/daemon/test_etcd_tls.py \
 		tests/daemon/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
-		tests/daemon/test_http.py::test_bad_certificates_are_explained
+		tests/daemon/test_http_settings.py::test_bad_certificates_are_explained
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow

@@ -23,8 +23,6 @@ from prometheus_client.parser import text_string_to_metric_families
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.request_queue import MAX_WAITING, Busy, RequestQueue
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
@@ -35,12 +33,9 @@ from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.tls import server_context
 from ddhcp.daemon.http.tokens import read_tokens
 from ddhcp.daemon.http.watched_files import Watched
-from ddhcp.daemon.logs.event_log import EventLog
-from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
-from ddhcp.settings.listen_address import ListenAddress, parse_listen
+from ddhcp.settings.listen_address import parse_listen
 from ddhcp.swarm import SwarmCodec
-from ddhcp.system.clock import boot_time
 from support.bridged import BridgedNode
 from support.certificates import make_certificate
 
@@ -350,6 +345,31 @@ def test_a_listen_address_in_use_prevents_startup(serve: Serve, server: HttpServ
         serve(f"127.0.0.1:{server.address[1]}")
 
 
+def test_the_header_limit_applies_to_a_single_read(server: HttpServer) -> None:
+    assert ask(server, "/api/v1/status", X_long="x" * 15000)[0] == 200
+    assert ask(server, "/api/v1/status", X_long="x" * 20000)[0] == 431
+    assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(1500)})[0] == 200
+    assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(2500)})[0] == 431
+
+
+def test_malformed_and_aborted_requests_are_not_logged(
+    server: HttpServer, daemon: Daemon, capfd: pytest.CaptureFixture[str]
+) -> None:
+    address = server.address[:2]
+    for data in (b"\x16\x03\x01\0\0hello\r\n\r\n", b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n"):
+        with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
+            connection.sendall(data)
+            assert connection.recv(1000)
+    with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
+        head = f"PUT /api/v1/options/6 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n"
+        connection.sendall(f"{head}Content-Length: 100\r\nExpect: 100-continue\r\n\r\n".encode())
+        assert b"100" in connection.recv(1000), "it is reading the body"
+    while 'http_requests_total{status="400"} 2' not in ask(server, "/metrics")[1]:
+        pass
+    assert capfd.readouterr().err == ""
+    assert [event.name for event in daemon.log.recent.last(100)] == ["http-serving"]
+
+
 # --- read access --------------------------------------------------------------------------------------------
 
 
@@ -497,74 +517,7 @@ def test_every_counter_maps_to_a_metric() -> None:
     assert sum(sum(values.values()) for values in tables) == len(names)
 
 
-# --- components ---------------------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("text", "listen"),
-    [
-        ("8067", ListenAddress("127.0.0.1", 8067, None)),
-        ("0.0.0.0:80", ListenAddress("0.0.0.0", 80, None)),
-        ("0.0.0.0%br-lan.7:80", ListenAddress("0.0.0.0", 80, None, "br-lan.7")),
-        ("[::1]:8067", ListenAddress("::1", 8067, None)),
-        ("unix:/run/x", ListenAddress(None, 0, "/run/x")),
-    ],
-)
-def test_listen_addresses_are_parsed(text: str, listen: ListenAddress) -> None:
-    assert parse_listen(text) == listen
-    assert parse_listen(str(listen)) == listen
-
-
-@pytest.mark.parametrize(
-    "text", ["", "localhost:80", "1.2.3.4:x", "1.2.3.4:70000", "unix:", ":", "1.2.3:80", "80:", "0.0.0.0%:80"]
-)
-def test_invalid_listen_addresses_are_rejected(text: str) -> None:
-    with pytest.raises(ValueError, match=r"port|ADDRESS|unix"):
-        parse_listen(text)
-
-
-@pytest.mark.parametrize(
-    ("content", "mode", "words"),
-    [
-        (b"short", 0o600, "16 to 512"),
-        (b"two words are not a token", 0o600, "one word"),
-        (f"ann {TOKEN}\nbob short".encode(), 0o600, "line 2"),
-        (f"ann {TOKEN}\nbob {TOKEN}".encode(), 0o600, "line 2 repeats"),
-        (b"x" * 100_000, 0o600, "larger than"),
-        (TOKEN.encode(), 0o644, "open to others"),
-        (b"\xff" * 20, 0o600, "plain text"),
-        (None, 0, "umask"),
-    ],
-    ids=lambda value: str(value)[:20],
-)
-def test_bad_token_files(tmp_path: Path, content: bytes | None, mode: int, words: str) -> None:
-    path = tmp_path / "token"
-    if content is not None:
-        path.write_bytes(content)
-        path.chmod(mode)
-    with pytest.raises(StartError, match=words) as refusal:
-        read_tokens(str(path))
-    assert "\n" not in str(refusal.value)
-    assert TOKEN not in str(refusal.value)
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize(
-    ("text", "tokens"),
-    [
-        (f"{TOKEN}\n", {TOKEN: "token"}),
-        (f"#{TOKEN}\n", {}),
-        (f"{TOKEN} #for-the-monitoring-host\n", {TOKEN: "token"}),
-        (f"# staff\r\n\r\nzoë:\t{TOKEN}  # laptop\r\n{READER}", {TOKEN: "zoë", READER: "token"}),
-        (f"#ann {TOKEN}\n", {}),
-        ("", {}),
-    ],
-)
-def test_token_files(tmp_path: Path, text: str, tokens: dict[str, str], encoding: str) -> None:
-    path = tmp_path / "token"
-    path.write_bytes(text.encode(encoding))
-    path.chmod(0o640)
-    assert read_tokens(str(path)) == tokens
+# --- changes of tokens and certificates -----------------------------------------------------------------
 
 
 def test_tokens_are_added_and_revoked_without_a_restart(serve: Serve, daemon: Daemon, tmp_path: Path) -> None:
@@ -623,85 +576,3 @@ def test_https_survives_bad_clients_and_a_renewal_of_its_certificate(serve: Serv
     make_certificate(tmp_path)
     assert get("/healthz") == {"status": "ok"}
     assert [event["event"] for event in get("/api/v1/events")["events"]] == ["http-serving"]
-
-
-def test_bad_certificates_are_explained(tmp_path: Path) -> None:
-    cert, key = make_certificate(tmp_path / "a")
-    for files, words in (
-        ((cert, make_certificate(tmp_path / "b")[1]), "does not belong"),
-        (make_certificate(tmp_path / "c", "-passout", "pass:secret"), "has a passphrase"),
-        ((key, key), "needs a certificate"),
-        ((f"{cert}.pem", key), "No such file"),
-        ((cert, f"{key}.pem"), "does not exist"),
-    ):
-        with pytest.raises(StartError, match=words):
-            server_context(*files)
-
-
-def test_the_request_queue_rejects_requests_when_full_or_closed() -> None:
-    log = EventLog(logging.NullHandler(), logging.INFO)
-    node = Node(NodeConfig(POOL), random.Random(1))
-    request_queue = RequestQueue(Api(node, Daemon, log.recent))  # type: ignore[arg-type]
-    answers: list[object] = []
-    for _ in range(MAX_WAITING):
-        request_queue.submit({"command": "events"}, answers.append)
-    with pytest.raises(Busy):
-        request_queue.submit({"command": "events"}, answers.append)
-    request_queue.run(0.0)
-    assert 0 < len(answers) < MAX_WAITING
-    assert select.select([request_queue.fileno()], [], [], 0)[0]  # the rest runs in later iterations
-    request_queue.close()
-    assert len(answers) == MAX_WAITING
-    assert isinstance(answers[-1], Busy)
-    with pytest.raises(Busy):
-        request_queue.submit({"command": "events"}, answers.append)
-
-
-def a_millisecond_of_work() -> None:
-    until = time.monotonic() + 0.001
-    while time.monotonic() < until:
-        pass
-
-
-def test_requests_are_throttled_while_the_loop_is_busy() -> None:
-    request_queue = RequestQueue(Api(Node(NodeConfig(POOL), random.Random(1)), Daemon, RecentEvents()))  # type: ignore[arg-type]
-    answers: list[object] = []
-    for _ in range(3):
-        request_queue.call(a_millisecond_of_work, answers.append)
-    request_queue.is_loop_idle = False
-    request_queue.run(boot_time())
-    rested = request_queue.deadline()
-    assert rested is not None
-    request_queue.run(rested - 0.0001)
-    assert len(answers) == 1, "packets have the loop meanwhile"
-    request_queue.run(rested)
-    assert len(answers) == 2
-    request_queue.is_loop_idle = True
-    request_queue.run(boot_time())
-    assert len(answers) == 3, "nobody else wants it"
-    request_queue.close()
-
-
-def test_the_header_limit_applies_to_a_single_read(server: HttpServer) -> None:
-    assert ask(server, "/api/v1/status", X_long="x" * 15000)[0] == 200
-    assert ask(server, "/api/v1/status", X_long="x" * 20000)[0] == 431
-    assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(1500)})[0] == 200
-    assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(2500)})[0] == 431
-
-
-def test_malformed_and_aborted_requests_are_not_logged(
-    server: HttpServer, daemon: Daemon, capfd: pytest.CaptureFixture[str]
-) -> None:
-    address = server.address[:2]
-    for data in (b"\x16\x03\x01\0\0hello\r\n\r\n", b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n"):
-        with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
-            connection.sendall(data)
-            assert connection.recv(1000)
-    with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
-        head = f"PUT /api/v1/options/6 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n"
-        connection.sendall(f"{head}Content-Length: 100\r\nExpect: 100-continue\r\n\r\n".encode())
-        assert b"100" in connection.recv(1000), "it is reading the body"
-    while 'http_requests_total{status="400"} 2' not in ask(server, "/metrics")[1]:
-        pass
-    assert capfd.readouterr().err == ""
-    assert [event.name for event in daemon.log.recent.last(100)] == ["http-serving"]
