@@ -1,6 +1,6 @@
-"""Types that mypy keeps apart, although their values are plain integers and bytes.
+"""Addresses, block indices, scope numbers and node identities: plain integers and bytes that mypy keeps apart.
 
-Calling one converts nothing. It is done only where a value is computed, decoded or loaded.
+Calling such a type converts nothing. It is done only where a value is computed, decoded or loaded.
 """
 
 from __future__ import annotations
