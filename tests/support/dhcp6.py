@@ -83,9 +83,6 @@ class Lan6(VirtualLan):
                         receiver, e.Dhcp6Received("client0", effect.payload, address("fe80::2") + number, 547, True)
                     )
 
-    def running(self):
-        return [number for number in range(len(self.nodes)) if number not in self.stopped]
-
     def edit(self, *numbers, **changes):
         """Change the policy of some servers, or of all."""
         for number in numbers or self.running():
@@ -121,10 +118,14 @@ class FollowingLan(Lan6):
         self._ends = [{"2001:db8:1::": (math.inf, math.inf)}] * servers
         super().__init__(servers, policy=Policy(**{"followed6": (FOLLOWED,), **policy}))
 
-    def add(self, node, like=0):
-        """Connect another server, which has the same prefixes as one that exists."""
-        self._ends.append(self._ends[like])
+    def add(self, node):
+        """Connect another server, which has the same prefixes as one that runs."""
+        self._ends.append(self._ends[self.running()[0]])
         super().add(node)
+
+    def shared_config(self):
+        config = super().shared_config()
+        return replace(config, policy=replace(config.policy, subnets6=()))  # each server follows its own link
 
     def client_link6(self, number):
         own = [(address(first) + 2 + number, *ends) for first, ends in self._ends[number].items()]

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 from itertools import count
 
-from ddhcp.core import NodeConfig, Pool
+from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.policy import Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.virtual_swarm import VirtualSwarm
@@ -28,6 +30,7 @@ class VirtualLan(VirtualSwarm):
         config = replace(NodeConfig(Pool(0x0A000080, 25, 32), lease_time_s=LEASE_S, heartbeat_s=60), **settings)
         self.held, self.granted = {}, {}
         self.is_lan_split = False
+        self.deaf = ()  # the servers that receive no beacons
         self._xids, self._clients = count(1), count(1)
         super().__init__(servers, config, seed=seed)
         self.run_for(30)
@@ -37,7 +40,7 @@ class VirtualLan(VirtualSwarm):
 
     def _on_beacon(self, effect: f.SendDhcp):
         receiver = effect.address - FIRST_SERVER
-        if receiver not in self.stopped and not self.is_lan_split:
+        if receiver not in self.stopped and receiver not in self.deaf and not self.is_lan_split:
             self.feed(receiver, e.DhcpReceived("client0", effect.payload, effect.source, effect.address))
 
     def partition(self, is_cut=True, *, splits_lan=True):
@@ -62,6 +65,21 @@ class VirtualLan(VirtualSwarm):
             self.restart(number)
         self.run_for(15)
 
+    def shared_config(self):
+        """Return the configuration that a joining server receives."""
+        return self.nodes[self.running()[0]].config
+
+    def join(self, unconfigured_s=5):
+        """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it is configured."""
+        new, config = len(self.nodes), self.shared_config()
+        self.add(Node(replace(config, lease_time_s=300, policy=Policy()), random.Random(1)))
+        self.feed(new, self.disks[new].start_event())
+        self.feed(new, e.ServerLinkUp(self.server_mac(new), self.addresses[new]))
+        self.run_for(unconfigured_s)
+        self.feed(new, e.Reconfigure(config))
+        self.feed(new, e.ClientLinkUp(self.client_link(new)))
+        self.run_for(15)
+
     def declare_down(self, number, at):
         """Run ``peer-down`` on one server."""
         self.feed(at, e.DeclarePeerDown(self.nodes[number].snapshot(self.now)[0].node.address))
@@ -71,6 +89,10 @@ class VirtualLan(VirtualSwarm):
         """Run ``retire`` on one server."""
         self.feed(at, e.RetirePeer(self.nodes[number].inspect.address))
         self.run_for(3)
+
+    def running(self):
+        """Return the servers that are on."""
+        return [number for number in range(len(self.nodes)) if number not in self.stopped]
 
     def phases(self, number):
         """Return the states in which a server sees its partners."""

@@ -1,12 +1,10 @@
 """Prefix pools follow the provider's prefix, and those that cannot are reported."""
 
 import math
-import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
@@ -126,7 +124,6 @@ def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(d
 @pytest.mark.parametrize("steps", ["follow retire join", "retire join follow", "join follow"])
 def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(dead, site, steps):
     lan, new = lan_with(2, WHOLE), {f"2001:db8:{site}::": FOREVER}
-    config = replace(lan.nodes[0].config, policy=replace(lan.nodes[0].config.policy, subnets6=()))
     lan.partition()
     lan.set_prefixes(new, dead)
     unheard = fill(lan, dead)
@@ -134,8 +131,7 @@ def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(d
     lan.partition(False)
     for step in steps.split():
         if step == "join":
-            lan.add(Node(config, random.Random(1)), like=1 - dead)
-            lan.start(2)
+            lan.join()
         elif step == "retire":
             lan.retire(dead, at=1 - dead)
         else:
@@ -146,7 +142,7 @@ def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(d
     assert len(distinct(routers + unheard)) > len(unheard) > 0
     lan.retire(dead, at=1 - dead)
     for _ in range(3):
-        lan.run_for(config.lead_time_s / 2)
+        lan.run_for(lan.nodes[0].config.lead_time_s / 2)
         assert all(router.renew() for router in routers)
     assert len(distinct(routers + fill(lan, None))) == 15
 
@@ -157,7 +153,6 @@ def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(d
 @pytest.mark.parametrize("steps", ["retire join kill", "fill retire join kill down", "join kill down"])
 def test_a_replacement_that_is_left_alone_takes_nothing_of_its_predecessors_half(dead, site, steps, restarts):
     lan, new, survivor = lan_with(2, WHOLE), {f"2001:db8:{site}::": FOREVER}, 1 - dead
-    config = replace(lan.nodes[0].config, policy=replace(lan.nodes[0].config.policy, subnets6=()))
     lan.partition()
     lan.set_prefixes(new)
     unheard, routers = fill(lan, dead), []
@@ -165,8 +160,7 @@ def test_a_replacement_that_is_left_alone_takes_nothing_of_its_predecessors_half
     lan.partition(False)
     for step in steps.split():
         if step == "join":
-            lan.add(Node(config, random.Random(1)), like=survivor)
-            lan.start(2)
+            lan.join()
         elif step == "fill":
             routers += fill(lan, survivor)
         elif step == "kill":

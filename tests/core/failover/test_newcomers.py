@@ -1,13 +1,11 @@
 """A server that joins while another is missing leaves alone what that one may have claimed unheard."""
 
-import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node
 from ddhcp.core import events as e
-from ddhcp.core.policy import Policy, Reservation
+from ddhcp.core.policy import Network, Policy, Reservation, Subnet
 from ddhcp.core.pool import Pool
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -26,24 +24,13 @@ def after_unheard_leases(survivor, block_size=8):
     return lan
 
 
-def join(lan):
-    """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it has the configuration."""
-    config = lan.nodes[0].config
-    lan.add(Node(replace(config, lease_time_s=300), random.Random(1)))
-    lan.feed(NEW, lan.disks[NEW].start_event())
-    lan.feed(NEW, e.ServerLinkUp(lan.server_mac(NEW), lan.addresses[NEW]))
-    lan.run_for(5)
-    lan.feed(NEW, e.Reconfigure(config))
-    lan.feed(NEW, e.ClientLinkUp(lan.client_link(NEW)))
-    lan.run_for(15)
-
-
 def perform(lan, survivor, steps):
     """Carry out the steps of a replacement. "kill" and "stop" concern the survivor, and "restart" the new server."""
     old = 1 - survivor
     actions = {
         "retire": lambda: lan.retire(old, at=survivor),
-        "join": lambda: join(lan),
+        "join": lan.join,
+        "slow-join": lambda: lan.join(unconfigured_s=700),
         "restart": lambda: lan.start(NEW),
         "kill": lambda: lan.kill(survivor),
         "stop": lambda: lan.stop(survivor),
@@ -72,7 +59,7 @@ def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor,
 def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(survivor):
     lan = after_unheard_leases(survivor)
     lan.retire(1 - survivor, at=survivor)
-    join(lan)
+    lan.join()
     lan.run_for(700)
     blocks = len(lan.nodes[NEW].block_views(lan.now))
     lan.kill(survivor)
@@ -92,7 +79,7 @@ def shown_as_withheld(lan, server):
 def test_a_replacement_explains_the_same_waits_as_the_survivor(survivor):
     lan = after_unheard_leases(survivor)
     lan.retire(1 - survivor, at=survivor)
-    join(lan)
+    lan.join()
     old, new = shown_as_withheld(lan, survivor), shown_as_withheld(lan, NEW)
     assert old
     assert {x: view.reason for x, view in new.items()} == {x: view.reason for x, view in old.items()}
@@ -118,7 +105,7 @@ def test_only_the_old_servers_share_is_shown_as_withheld(survivor):
 def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_predecessor(survivor, block_size):
     lan = after_unheard_leases(survivor, block_size)
     lan.retire(1 - survivor, at=survivor)
-    join(lan)
+    lan.join()
     lan.kill(survivor)
     lan.declare_down(survivor, at=NEW)
     assert 0 not in lan.renew(list(lan.held))
@@ -132,7 +119,7 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
     lan, old = VirtualLan(pool=Pool(0x0A000080, 25, 8)), 1 - survivor
     lan.arrive(4)
     lan.kill(old)
-    join(lan)
+    lan.join()
     lan.run_for(30)
     if survivor_is_down:
         lan.kill(survivor)
@@ -149,7 +136,7 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):
     lan = after_unheard_leases(survivor)
-    join(lan)
+    lan.join()
     lan.run_for(30)
     lan.kill(survivor)
     if not has_timer:
@@ -159,6 +146,20 @@ def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survi
     for client in list(lan.held):
         lan.release(lan.held.pop(client))
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_asks_the_survivor_which_hears_that_the_old_server_runs_again(survivor):
+    lan, old = after_unheard_leases(survivor), 1 - survivor
+    unheard = list(lan.held)[4:]
+    lan.declare_down(old, at=survivor)
+    lan.join()
+    lan.cut = lambda sender, receiver: old in (sender, receiver)
+    lan.deaf = {old}
+    lan.start(old)
+    assert 0 not in lan.keep_renewing(unheard, 900, at=old)
+    assert lan.arrive(RANGE_SIZE, at=NEW)
+    assert lan.duplicates == []
 
 
 def after_service_alone(survivor):
@@ -188,6 +189,7 @@ def after_service_alone(survivor):
         "retire join kill survivor-retired",
         "retire wait wait join kill survivor-down",
         "join stop survivor-retired wait restart",
+        "retire slow-join kill survivor-down",
     ],
 )
 def test_a_replacement_waits_as_long_as_a_survivor_that_has_missed_leases(survivor, steps):
@@ -280,3 +282,90 @@ def test_hosts_that_the_predecessor_knew_get_their_addresses_after_a_replacement
     for host, address in hosts.items():
         assert lan.boot(host) or lan.boot(host)
         assert lan.held[host] == address
+
+
+REPLACEMENTS = ["retire", "retire join", "join retire", "retire join restart", "retire join kill survivor-down"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", REPLACEMENTS)
+@pytest.mark.parametrize("past", [after_unheard_leases, after_service_alone])
+def test_a_host_lacks_its_reserved_address_for_as_long_as_explain_says(past, survivor, steps):
+    lan = past(survivor)
+    perform(lan, survivor, steps)
+    hosts = reserve(lan, list(lan.held.values())[4::7])
+    shown = [shown_as_withheld(lan, server) for server in lan.running()]
+    withheld = {host: x for host, x in hosts.items() if not (lan.boot(host) or lan.boot(host)) or lan.held[host] != x}
+    assert withheld
+    for address in withheld.values():
+        assert all(address in waits for waits in shown)
+        assert len({round(waits[address].ends_s / 60) for waits in shown}) == 1
+    assert not set(hosts.values()).difference(withheld.values()).intersection(shown[0])
+    lan.run_for(max(shown[0][x].ends_s for x in withheld.values()))
+    for host, address in withheld.items():
+        assert lan.boot(host) or lan.boot(host)
+        assert lan.held[host] == address
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_explain_shows_no_wait_for_a_reservation_that_the_missing_partner_knew(survivor):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    lan.arrive(4)
+    hosts = reserve(lan, sorted(set(range(0x0A000083, 0x0A0000FF, 5)).difference(lan.held.values())))
+    lan.run_for(120)
+    lan.kill(1 - survivor)
+    lan.declare_down(1 - survivor, at=survivor)
+    shown = shown_as_withheld(lan, survivor)
+    assert shown
+    assert shown.keys().isdisjoint(hosts.values())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize(
+    "steps",
+    [*REPLACEMENTS, "retire join stop survivor-retired", "join kill survivor-down old-down", "retire wait join"],
+)
+@pytest.mark.parametrize("past", [after_unheard_leases, after_service_alone])
+def test_the_status_and_explain_agree_on_the_last_wait_of_every_server(past, survivor, steps):
+    lan = past(survivor)
+    perform(lan, survivor, steps)
+    last = []
+    for server in lan.running():
+        explained = max((x.ends_s for x in shown_as_withheld(lan, server).values()), default=0)
+        last.append(max((x.ends_s for x in lan.nodes[server].inspect.redundancy(lan.now).waits), default=0))
+        assert last[-1] == pytest.approx(explained, abs=1)
+    assert last[-1] == pytest.approx(last[0], abs=300)
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["retire", "retire join kill"])
+def test_the_status_names_a_subnet_in_which_no_block_is_claimed_yet(survivor, steps):
+    subnets = Subnet(Network(0x0A000000, 24)), Subnet(Network(0x0A000100, 24))
+    lan = VirtualLan(pool=Pool(0x0A000000, 24, 8), policy=Policy(subnets=subnets))
+    lan.arrive(4)
+    lan.kill(1 - survivor)
+    perform(lan, survivor, steps)
+    inspect = lan.nodes[lan.running()[0]].inspect
+    explained = {x.subnets for address in range(0x0A000100, 0x0A000200) if (x := inspect.wait_for(address, lan.now))}
+    assert explained == {("10.0.1.0/24",)}
+    assert "10.0.1.0/24" in [subnet for wait in inspect.redundancy(lan.now).waits for subnet in wait.subnets]
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_gives_its_own_reason_for_a_wait_that_follows_from_the_survivors_absence(survivor):
+    lan = after_service_alone(survivor)
+    perform(lan, survivor, "retire join")
+    assert {x.reason for x in shown_as_withheld(lan, NEW).values()} == {"never-met"}
+    for server in lan.running():
+        lan.feed(server, e.EndWaits())
+    lan.run_for(20)
+    assert [lan.nodes[server].inspect.redundancy(lan.now).waits for server in lan.running()] == [(), ()]
+
+
+@pytest.mark.parametrize(("steps", "is_listed"), [("join old-down", True), ("join retire", False)])
+def test_a_replacement_lists_its_predecessor_until_that_is_retired(steps, is_listed):
+    lan = after_unheard_leases(0)
+    perform(lan, 0, steps)
+    assert (lan.addresses[1] in [x.address for x in lan.nodes[NEW].inspect.known_peers(lan.now)]) == is_listed

@@ -18,9 +18,9 @@ ENDLESS = Policy(
 
 
 class FaultyLan(VirtualLan):
-    """``damaged``: the servers whose next start finds a corrupt store. ``deaf``: those that get no partner's frame."""
+    """``damaged``: the servers whose next start finds a corrupt store. A deaf server gets no ARP reply either."""
 
-    damaged = deaf = frozenset()
+    damaged = frozenset()
 
     def feed(self, number, event):
         if isinstance(event, e.Start) and number in self.damaged:
@@ -29,7 +29,7 @@ class FaultyLan(VirtualLan):
 
     def _on_beacon(self, effect):
         lacks_arp = effect.source - FIRST_SERVER in self.deaf and effect.mac is None
-        if not lacks_arp and effect.address - FIRST_SERVER not in self.deaf:
+        if not lacks_arp:
             super()._on_beacon(effect)
 
     def deafen(self, number):

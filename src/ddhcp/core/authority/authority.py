@@ -35,6 +35,10 @@ def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reserva
     return found
 
 
+def _current_peer(replicas: ReplicaSet) -> NodeIdentity | None:
+    return next((peer.address for peer in replicas.current_peers()), None)
+
+
 class Authority(Component):
     """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
@@ -219,11 +223,11 @@ class Authority(Component):
                 return None if self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
         if lease is not None and lease.ending.has_agreed and not self.is_reserved_everywhere(address, replicas, now):
-            return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
+            return self.owner_address(index) or _current_peer(replicas)
         if self._may_bind(address, state, now):
             return SELF
-        if self._leases.plan.reservation(address) is not None and now < self._waits.for_unmet_share(index).ends_at:
-            return next((peer.address for peer in replicas.current_peers()), None)  # it has met the predecessor
+        if self._leases.plan.reservation(address) is not None and self._waits.may_unmet_have_leases(index, now):
+            return _current_peer(replicas)  # it has met the predecessor
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
@@ -290,7 +294,7 @@ class Authority(Component):
             return False
         if not plan.is_in_ranges(address):
             return True
-        if now < self._waits.for_unmet_share(self._context.pool.index_of(address)).ends_at:
+        if self._waits.may_unmet_have_leases(self._context.pool.index_of(address), now):
             return False  # this node cannot tell which reservations its predecessor knew
         known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]

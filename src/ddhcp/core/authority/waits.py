@@ -69,6 +69,13 @@ TWO_LOSSES: Final = Reason(
     "a lease time",
     "this server lists every device that has a lease",
 )
+NEVER_MET: Final = Reason(
+    "never-met",
+    PARTNERS_FREE,
+    "this server has never met that one, and no partner is sure to know its leases",
+    "a lease time",
+    "this server lists every device that has a lease",
+)
 LOST_STORE: Final = Reason(
     "lost-store",
     OWN_FREE,
@@ -104,6 +111,7 @@ REASONS: Final = {
         UNREPLICATED,
         SERVED_ALONE,
         TWO_LOSSES,
+        NEVER_MET,
         LOST_STORE,
         NO_FULL_COPY,
         TAKEN_OVER,
@@ -161,35 +169,6 @@ class Waits(Component):
         is_short = ends_at <= peer.served_until + self._times.lead_s(index) + ROUNDING_S
         return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
 
-    def for_unmet_share(self, index: BlockIndex) -> Wait:
-        """Return the wait for the leases of a member that this node has never met; endless unless it is down."""
-        until = self._unmet_partner_until()
-        if until > -math.inf and self.lacks_confirmation():
-            return Wait(TWO_LOSSES, until + self._times.unknown_lease_s(index))
-        return Wait(UNREPLICATED, until + self._times.lead_s(index))
-
-    def lacks_confirmation(self) -> bool:
-        """Return whether this node has joined beside a missing member, and may lack that member's leases."""
-        return self._may_be_partner() and self._replica_sets.may_lack_leases_of_unmet()
-
-    def may_others_wait(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the servers that have met such a partner may know of a longer wait."""
-        until = self._unmet_partner_until()
-        return until > -math.inf and now < until + self._times.unknown_lease_s(index)
-
-    def _unmet_partner_until(self) -> float:
-        unmet = self._replica_sets.unmet_members() if self._may_be_partner() else None
-        if not unmet:
-            return -math.inf
-        return max(unmet.values()) if self._context.served else math.inf  # the lease times come with the client link
-
-    def _may_be_partner(self) -> bool:
-        """Return False in a mesh. A server that joins gets its client link late, and may outlive its last partner."""
-        peers = self._peers
-        if peers.partners or not self._context.served:
-            return True
-        return bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
-
     def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
         return peer.served_until + self._times.unknown_lease_s(index)
 
@@ -204,11 +183,16 @@ class Waits(Component):
 
     def for_takeover(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the free addresses of a block's former members (rule 6)."""
-        if replicas.losses() > 1:
-            wait = Wait(TWO_LOSSES, self.for_full_copy(replicas).ends_at)
-        else:
-            wait = Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
+        wait = self.for_cover(replicas).or_longer(
+            Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
+        )
         return wait.or_longer(self._for_service_alone(replicas))
+
+    def for_cover(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait for the full-length leases of the members that are down, if no running member has them."""
+        if not self._is_vouched_for(replicas):
+            return Wait(NEVER_MET, self.for_full_copy(replicas).ends_at if self._knows_lease_times() else math.inf)
+        return Wait(TWO_LOSSES, self.for_full_copy(replicas).ends_at if replicas.losses() > 1 else -math.inf)
 
     def _for_service_alone(self, replicas: ReplicaSet) -> Wait:
         ends_at = -math.inf
@@ -216,6 +200,51 @@ class Waits(Component):
             if not replicas.has_live(peer.address):
                 ends_at = max(ends_at, min(peer.protected_until, self._full_leases_end_at(peer, replicas.index)))
         return Wait(SERVED_ALONE, ends_at)
+
+    # --- the share of a member that this node has never met -----------------------------------------
+
+    def for_unmet_share(self, index: BlockIndex) -> Wait:
+        """Return the wait for the leases of such a member; endless unless it is down."""
+        until = self._unmet_partner_until()
+        if until > -math.inf and self.lacks_confirmation():
+            return Wait(NEVER_MET, until + self._times.unknown_lease_s(index))
+        return Wait(UNREPLICATED, until + self._times.lead_s(index))
+
+    def may_unmet_have_leases(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the wait of :meth:`for_unmet_share` runs."""
+        return now < self.for_unmet_share(index).ends_at
+
+    def may_others_wait(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the servers that have met such a member may know of a longer wait."""
+        until = self._unmet_partner_until()
+        return until > -math.inf and now < until + self._times.unknown_lease_s(index)
+
+    def lacks_confirmation(self) -> bool:
+        """Return whether this node has joined beside a missing member, and may lack that member's leases."""
+        return self._may_be_partner() and self._replica_sets.may_lack_leases_of_unmet()
+
+    def _is_vouched_for(self, replicas: ReplicaSet) -> bool:
+        """Return False if this node knows a lost member only through members that may have missed its leases."""
+        if not replicas.peers or not all(peer.is_unconfirmed for peer in replicas.peers):
+            return True
+        return not any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
+
+    def _unmet_partner_until(self) -> float:
+        unmet = self._replica_sets.unmet_members() if self._may_be_partner() else None
+        if not unmet:
+            return -math.inf
+        return max(unmet.values()) if self._knows_lease_times() else math.inf
+
+    def _may_be_partner(self) -> bool:
+        """Return False in a mesh. A server that joins finds its partners late, and may outlive the last of them."""
+        peers = self._peers
+        if peers.partners or not self._knows_lease_times():
+            return True
+        return bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
+
+    def _knows_lease_times(self) -> bool:
+        """Return False while a joining server replicates, and has yet to get its configuration and client link."""
+        return bool(self._context.served)
 
     # --- the free addresses of a member that has lost records ---------------------------------------
 

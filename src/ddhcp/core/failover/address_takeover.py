@@ -65,20 +65,11 @@ class AddressTakeover(Component):
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
-        is_vouched_for = self._is_vouched_for(replicas)
-        if not is_vouched_for and not self._context.served:  # a joining server has yet to learn the lease times
-            return math.inf
-        complete_at = self._waits.for_full_copy(replicas).ends_at
-        if (replicas.losses() > 1 or not is_vouched_for) and complete_at > now:
+        complete_at = self._waits.for_cover(replicas).ends_at
+        if complete_at > now:
             return complete_at
         self._replica_sets.cover(replicas)
         return math.inf
-
-    def _is_vouched_for(self, replicas: ReplicaSet) -> bool:
-        """Return False if this node knows a lost member only through members that may have missed its leases."""
-        if not replicas.peers or not all(peer.is_unconfirmed for peer in replicas.peers):
-            return True
-        return not any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
 
     def allocates_from(self, replicas: ReplicaSet, node: NodeIdentity) -> float:
         """Return from when another member may allocate its free addresses; infinity while it lacks records."""

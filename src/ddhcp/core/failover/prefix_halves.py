@@ -75,7 +75,7 @@ class PrefixHalves(Component):
         for index in self._table.free.sample(self._context.rng, MAX_CANDIDATES, plan.blocks_of(scope)):
             if not self._arbitration.is_blocked_by(partner, index, now):
                 continue
-            if now < self._waits.for_unmet_share(index).ends_at:  # its predecessor has halved the block differently
+            if self._waits.may_unmet_have_leases(index, now):  # its predecessor has halved the block differently
                 continue
             self._unclaimed.open_with(partner, self._context.pool.first_address(index), now)
             unassigned = self._unrecorded(index, NOBODY) if self._leases.has_block(index) else []

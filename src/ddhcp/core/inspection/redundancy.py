@@ -71,7 +71,7 @@ class RedundancyInspection(Component):
         views = []
         for peer in self._peers:
             is_watched = self._components.channels.is_watched(peer)
-            if (peer.is_ddhcp or is_watched) and peer.address not in self._peers.retired:
+            if (peer.is_ddhcp or is_watched or peer.is_down) and peer.address not in self._peers.retired:
                 view = self._peer_view(peer, name_of(peer.address), 0.0, now)
                 is_gone = not is_watched and view.state == "up" and not peer.is_up
                 views.append(replace(view, state="unreachable") if is_gone else view)

@@ -11,6 +11,7 @@ from ..authority.waits import UNREPLICATED, Wait
 from ..identity.peer import Peer
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
+from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
 from ..wiring import Components
@@ -23,6 +24,8 @@ class WaitInspection(Component):
         super().__init__(components)
         self._waits = components.waits
         self._standing = components.standing
+        self._partners = components.partners
+        self._authority = components.authority
         self._arbitration = components.arbitration
         self._placement = components.placement
 
@@ -43,10 +46,10 @@ class WaitInspection(Component):
         return tuple(sorted(views, key=lambda view: -view.ends_s))
 
     def at(self, address: Address, now: float) -> WaitView | None:
-        """Return the wait that keeps new clients from an address, if there is one."""
+        """Return the wait that keeps new clients, or the host for which it is reserved, from an address."""
         index, lease = self._context.pool.index_of(address), self._leases.binding(address)
         replicas, wait = self._replica_sets.get(index), self._waits.for_partners(now)
-        if not self._leases.plan.is_dynamic(address) or (lease is not None and not _is_over(lease, now)):
+        if (lease is not None and not _is_over(lease, now)) or not self._is_subject(address, lease, now):
             return None
         if replicas is None:
             wait = wait.or_longer(self._for_unclaimed(index, now))
@@ -59,21 +62,43 @@ class WaitInspection(Component):
         subnet = self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
         return WaitView(wait.reason.name, (subnet,), wait.ends_at - now) if wait.ends_at > now else None
 
+    def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
+        """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""
+        host = self._leases.plan.reservation(address)
+        if host is None:
+            return self._leases.plan.is_dynamic(address)
+        if lease is not None:
+            return not is_listed(lease, host)
+        replicas = self._replica_sets.get(self._context.pool.index_of(address))
+        return not self._authority.is_reserved_everywhere(address, replicas, now)
+
     def _by_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
-        leases, plan = self._leases, self._leases.plan
+        leases = self._leases
         for replicas in self._replica_sets.all():
             index = replicas.index
             yield index, self._for_own(replicas)
             if any(not replicas.has_live(x) and x != NOBODY and leases.unbound_at(index, x) for x in replicas.members):
                 yield index, self._waits.for_takeover(replicas)
             for lease in leases.in_block(index) if replicas.lost_at > -math.inf and leases.has_ended(index) else ():
-                if _is_over(lease, now) and plan.is_dynamic(lease.address):
+                if _is_over(lease, now) and self._is_subject(lease.address, lease, now):
                     yield index, self._waits.for_binding(lease, replicas)
-        if not self._standing.state.is_confirmed:
-            partners = list(self._peers.partners.values())
-            for scope in plan.scope_numbers:
-                for blocks in plan.blocks_of(scope)[:1]:
-                    yield BlockIndex(blocks.start), self._for_shares(BlockIndex(blocks.start), partners)
+        yield from self._by_unclaimed_block(now)
+
+    def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
+        """Yield the waits for the shares of missing servers. One block stands for the unclaimed blocks of a scope."""
+        plan, partners = self._leases.plan, list(self._peers.partners.values())
+        # A partner that can be asked consents for a member that this node has never met.
+        has_unmet = all(x.is_unreachable for x in partners) and bool(self._replica_sets.unmet_members())
+        if self._standing.state.is_confirmed:
+            partners = [x for x in partners if self._context.assumes_partition and not self._partners.has_left_share(x)]
+        if not has_unmet and not any(now < peer.gone_at < math.inf for peer in partners):
+            return
+        for scope in plan.scope_numbers:
+            indices = (BlockIndex(index) for blocks in plan.blocks_of(scope) for index in blocks)
+            if (index := next((x for x in indices if x in self._table.free), None)) is not None:
+                yield index, self._for_shares(index, partners)
+                if has_unmet:
+                    yield index, self._waits.for_unmet_share(index)
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
         wait = self._waits.for_recovery(replicas, SELF)

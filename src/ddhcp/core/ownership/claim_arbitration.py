@@ -154,7 +154,7 @@ class ClaimArbitration(Component):
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
         is_own = self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
-        return is_own and now >= self._waits.for_unmet_share(index).ends_at
+        return is_own and not self._waits.may_unmet_have_leases(index, now)
 
     def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
         """Return whether to claim a free block alone. A newcomer's share may be part of a missing partner's."""
@@ -164,11 +164,13 @@ class ClaimArbitration(Component):
 
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
         required = self._required_peers(index, now)
-        return any(self._is_silent(peer, now) for peer in required) or self.waits_for_unmet(index, now)
+        if not required:
+            return self._waits.may_unmet_have_leases(index, now)
+        return any(self._is_silent(peer, now) for peer in required)
 
     def waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
         """Return whether a member that this node has never met may own a block, and no arbiter is left to ask."""
-        return now < self._waits.for_unmet_share(index).ends_at and not self._required_peers(index, now)
+        return self._waits.may_unmet_have_leases(index, now) and not self._required_peers(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
