@@ -271,6 +271,17 @@ def test_explain_covers_both_families_of_a_device(lan):
     assert "IA_PD 1: Its last REQUEST" in unwrapped(lan.servers[1].ctl("explain", lan.phone.duid.hex()))
 
 
+def test_explain_gives_the_wait_of_a_reserved_prefix_that_a_missing_partner_may_have_delegated(lan):
+    lan.kill(1)
+    lan.declare_down(1, at=0)
+    hosts = {f"r{x}": prefix(f"2001:db8:10{x:02x}::/56") for x in range(100, 108)}
+    routers = {name: lan.client(kinds=(PD,)) for name in hosts}
+    lan.edit(reservations=tuple(Reservation(duids=(routers[x].duid,), prefix6=hosts[x], name=x) for x in hosts))
+    withheld = {name for name in hosts if "are withheld for another" in unwrapped(lan.servers[0].ctl("explain", name))}
+    assert withheld
+    assert withheld == {name for name, router in routers.items() if router.boot() != [str(hosts[name])]}
+
+
 def test_explain_says_why_an_address_has_no_lease(lan):
     host = Reservation(duids=(b"\0\4" + bytes(16),), address6=address("2001:db8:1::17"), name="printer")
     lan.edit(reservations=(host,))

@@ -13,9 +13,12 @@ from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 from ddhcp.core import dotted
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
+from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.state.context import grace_period_s
+from ddhcp.core.views import WaitView
 from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.api.waits import describe_waits
 from ddhcp.settings import failover
 from ddhcp.settings.value_types import BadValue
 from ddhcp.sim.disk import Disk
@@ -342,6 +345,28 @@ def test_explain_calls_no_address_free_that_a_missing_partner_has_leased() -> No
     assert "are withheld" in said
     assert "it is free" not in said
     assert "refused" not in said
+
+
+def test_explain_gives_the_wait_of_a_reservation_that_a_missing_partner_has_not_learnt() -> None:
+    lan = pair()
+    kill(lan)
+    lan.declare_down(1, at=0)
+    address = next(x for x in range(0x0A000081, 0x0A0000FF) if lan.nodes[0].inspect.wait_for(x, lan.now))
+    policy = Policy(reservations=(Reservation((mac(900),), address=address),))
+    lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, policy=policy)))
+    assert lan.boot(900)
+    assert lan.held[900] != address
+    for subject in (dotted(address), mac(900).hex(":")):
+        assert "are withheld for another 10m" in " ".join(Host(lan, 0).ask("explain", subject=subject)["because"])
+    lan.run_for(620)
+    assert "withheld" not in " ".join(Host(lan, 0).ask("explain", subject=mac(900).hex(":"))["because"])
+    assert lan.boot(900)
+    assert lan.held[900] == address
+
+
+def test_a_subnet_is_named_once_with_its_longest_wait() -> None:
+    waits = [WaitView("two-losses", ("a",), 3600), *[WaitView("unreplicated", x, 600) for x in (("a", "b"), ("c",))]]
+    assert "withheld for another 1h 00m in a, and for another 10m 00s in b, c: two" in describe_waits(waits)
 
 
 def test_a_retired_server_is_not_said_to_be_configured_differently() -> None:

@@ -29,10 +29,12 @@ def _time(wait: WaitView) -> str:
 
 
 def describe_waits(waits: list[WaitView]) -> str:
-    """Describe waits for the same kind of addresses, with the reason of the first."""
+    """Describe waits for the same kind of addresses, the longest first. Each subnet is named with its longest wait."""
     reason = REASONS[waits[0].reason]
-    spans = [f"{_time(x)} in {listed(list(x.subnets))}" if x.subnets else _time(x) for x in waits[:MAX_DESCRIBED]]
-    text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans)}: {reason.because}."
+    times = {subnet: _time(wait) for wait in reversed(waits) for subnet in wait.subnets}
+    subnets = {time: [x for x in sorted(times) if times[x] == time] for time in dict.fromkeys(map(_time, waits))}
+    spans = [f"{time} in {listed(names)}" for time, names in subnets.items() if names] or [_time(waits[0])]
+    text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
     return f"{text} If {reason.needless_if}, `{END_WAIT}` frees them now." if reason.needless_if else text
 
 

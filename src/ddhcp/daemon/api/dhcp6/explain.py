@@ -88,6 +88,15 @@ class Explainer:
         ]
         return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": decisions, "because": because}
 
+    def _withheld(self, reserved: Iterable[Prefix]) -> list[str]:
+        """Describe the waits that keep a host from its reserved address or prefix."""
+        because = []
+        for each in reserved:
+            found = self._slots.find(each)
+            if found is not None and (wait := self._node.inspect.wait_for(found[0], self._clock())) is not None:
+                because += [f"{each} is withheld.", describe_waits([wait])]
+        return because
+
     def _outside(self, wanted: Prefix) -> str:
         for subnet in self._node.config.policy.subnets6:
             if wanted.first in subnet.network and subnet.is_retired:
@@ -168,6 +177,7 @@ class Explainer:
         for host in hosts:
             if reserved := _reserved(host, self._node):
                 because.append(f"{_origin(host)} reserves {' and '.join(map(str, reserved))} for it.")
+                because += self._withheld(reserved)
         silent = (
             "No recent DHCPv6 message from this client: it is on another network, its packets do not arrive here, or "
             "no router advertisement has the M flag."
