@@ -69,7 +69,8 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     declared = survivor.json("peer-down", "cellar")
     waits = survivor.json("status")["redundancy"]["waits"]
     assert [x["ends_s"] for x in declared["waits"]] == pytest.approx([x["ends_s"] for x in waits], abs=3)
-    ends_s = {subnet: x["ends_s"] for x in waits if x["reason"] == "served-alone" for subnet in x["subnets"]}
+    ends_s = {subnet: x["ends_s"] for x in waits[::-1] if x["addresses"] == "partners-free" for subnet in x["subnets"]}
+    assert waits[0]["reason"] == "served-alone"
     assert ends_s[f"{GUESTS}0/24"] < 700 < 7 * 86400 < ends_s[f"{HOME}0/24"] == max(ends_s.values()) < 8 * 86400
     assert "`ddhcpctl end-wait`" in declared["takeover"]
     explained = [survivor.json("explain", f"{HOME}{n}")["because"] for n in range(100, 140)]
