@@ -52,6 +52,7 @@ class VirtualSwarm:
         self.stopped: set[int] = set()
         self.cut: Callable[[int, int], bool] = lambda sender, receiver: False
         self.loses_multicasts = False
+        self.link = "client0"  # where the clients are
         self.on_memo: Callable[[int, f.HeardMemo], None] = lambda node, effect: None
         self._holders: dict[int, tuple[bytes, float]] = {}
         self._last_xid: dict[bytes, int] = {}
@@ -197,7 +198,7 @@ class VirtualSwarm:
         """
         before = len(self.answers)
         self._last_xid[message.chaddr] = message.xid
-        self.feed(number, e.DhcpReceived("client0", message.encode(), source, destination))
+        self.feed(number, e.DhcpReceived(self.link, message.encode(), source, destination))
         if len(self.answers) == before and message.message_type == c.DISCOVER and len(self.nodes) > 1:
             self.run_for(5 * _LINK_DELAY_S)
         return [answer.message for answer in self.answers[before:]]

@@ -20,16 +20,13 @@ class GrowingLan(VirtualLan):
     """Clients are on the link that was added last."""
 
     def __init__(self, seed):
-        self.link, self.sent = "client0", []
+        self.sent = []
         super().__init__(seed=seed, pool=Pool(0x0A000000, 24, 32), policy=Policy(subnets=(FIRST,)), heartbeat_s=5)
 
     def _perform(self, number, effect):
         if isinstance(effect, f.SendUnicast | f.SendMulticast):
             self.sent.append((number, effect))
         super()._perform(number, effect)
-
-    def client_sends(self, number, message, destination):
-        self.feed(number, e.DhcpReceived(self.link, message.encode(), 0, destination))
 
     def add_subnet(self, vlan):
         """Add a range of ten addresses on a new link, at one server after the other."""
