@@ -25,8 +25,9 @@
 #define COVER_NEEDS_LEASE_TIME 11  /* nor does it cover the loss by waiting */
 #define RESERVED_WAITS 12          /* the newcomer binds a reserved address only when it could claim the block unasked */
 #define NEWCOMER_ASKS 13           /* for a lease time after the loss, it still asks a survivor that it can reach */
+#define COVER_WAITS_LONGEST 14     /* a wait covers the loss only after the longest lease time of all subnets */
 /* An assumption, which can be left out in the same way. */
-#define DECLARED_STAYS_OFF 14      /* the old server does not run unheard after it was declared down */
+#define DECLARED_STAYS_OFF 15      /* the old server does not run unheard after it was declared down */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
 #endif
@@ -38,7 +39,7 @@
 
 #define LEAD 1 /* ticks */
 #define LEASE 3
-#define DEFAULT_LEASE 2 /* of a server without the configuration */
+#define SHORT_LEASE 2 /* of a server without the configuration, or of the subnet in which the replica set is */
 
 typedef Server {
     bit runs;
@@ -72,7 +73,8 @@ byte holder, holder_remaining;
 #define less(a) (a - (a > 0))
 #define more(a) (a + (a < LEASE))
 #define larger(a, b) (a > b -> a : b)
-#define lease_time (is_configured -> LEASE : DEFAULT_LEASE)
+#define lease_time (is_configured -> LEASE : SHORT_LEASE)
+#define cover_time (RULE(COVER_WAITS_LONGEST) -> lease_time : SHORT_LEASE)
 #define is_declared (survivor.is_old_down || newcomer.is_old_down)
 #define survivor_has_waited (survivor.is_old_down && !protected_for \
     && survivor.down_for >= (is_confirmed -> LEAD : LEASE))
@@ -81,8 +83,8 @@ byte holder, holder_remaining;
     && (!newcomer.is_old_down || NEEDS(UNMET_WAITS_LEAD, newcomer.down_for >= LEAD) \
         && NEEDS(UNCOVERED_WAITS_LEASE, is_covered || newcomer.down_for >= lease_time)))
 #define has_full_copy (is_survivor_down -> !RULE(TWO_LOSSES) : NEEDS(UNVOUCHED_WAITS_LEASE, is_vouched_for))
-#define has_outwaited_losses (NEEDS(COVER_NEEDS_LEASE_TIME, is_configured) && newcomer.down_for >= lease_time \
-    && (!is_survivor_down || survivor_down_for >= lease_time))
+#define has_outwaited_losses (NEEDS(COVER_NEEDS_LEASE_TIME, is_configured) && newcomer.down_for >= cover_time \
+    && (!is_survivor_down || survivor_down_for >= cover_time))
 
 inline grant(client, ticks) {
     assert(holder_remaining == 0 || holder == client);

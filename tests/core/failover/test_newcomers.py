@@ -5,11 +5,13 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.core.policy import Network, Policy, Reservation, Subnet
+from ddhcp.core.policy import AddressRange, Network, Policy, Profile, Reservation, Subnet
 from ddhcp.core.pool import Pool
+from ddhcp.core.state.blocks import BlockState
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 NEW = 2
+OFFICE, GUEST_S = 0x0A000100, 900
 
 
 def after_unheard_leases(survivor, block_size=8):
@@ -351,6 +353,84 @@ def test_the_status_names_a_subnet_in_which_no_block_is_claimed_yet(survivor, st
     explained = {x.subnets for address in range(0x0A000100, 0x0A000200) if (x := inspect.wait_for(address, lan.now))}
     assert explained == {("10.0.1.0/24",)}
     assert "10.0.1.0/24" in [subnet for wait in inspect.redundancy(lan.now).waits for subnet in wait.subnets]
+
+
+class OfficeAndGuests(VirtualLan):
+    """The guests have short leases. Only the servers in ``at_office`` have a link to the office."""
+
+    def __init__(self, at_office):
+        self.at_office = at_office
+        ranges = (AddressRange(0x0A000081, 0x0A0000FE),)
+        guests = Subnet(Network(0x0A000000, 24), ranges=ranges, profile=Profile(lease_time_s=GUEST_S))
+        super().__init__(pool=Pool(0x0A000000, 24, 8), policy=Policy(subnets=(guests, Subnet(Network(OFFICE, 25)))))
+
+    def feed(self, number, event):
+        if isinstance(event, e.ClientLinkUp) and number in self.at_office:
+            super().feed(number, e.ClientLinkUp(e.ClientLink("office", OFFICE + 2 + number, 25, mac(800 + number))))
+        return super().feed(number, event)
+
+    def _on_beacon(self, effect):
+        if effect.address < OFFICE:
+            super()._on_beacon(effect)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["retire", "retire join", "join retire"])
+@pytest.mark.parametrize("is_clean", [False, True])
+def test_a_subnet_with_short_leases_waits_for_those_only_also_beside_a_replacement(survivor, steps, is_clean):
+    lan = OfficeAndGuests({0, 1, NEW})
+    lan.arrive(4)
+    (lan.stop if is_clean else lan.kill)(survivor)
+    lan.arrive(30)
+    lan.kill(1 - survivor)
+    lan.forget_absence(survivor)
+    lan.start(survivor)
+    lan.run_for(120)
+    perform(lan, survivor, steps)
+    ends_s = max(view.ends_s for view in shown_as_withheld(lan, survivor).values())
+    assert ends_s < 1.1 * GUEST_S
+    lan.run_for(ends_s)
+    assert len(lan.arrive(RANGE_SIZE)) >= RANGE_SIZE - 4
+    assert lan.duplicates == []
+
+
+def after_service_alone_in_the_office(survivor):
+    """Return a LAN on which the survivor stores no block of the office, where the old server has leased in full."""
+    lan, old = OfficeAndGuests({NEW}), 1 - survivor
+    lan.arrive(4)
+    lan.stop(survivor)
+    lan.link, lan.at_office = "office", {old, NEW}
+    lan.feed(old, e.ClientLinkUp(lan.client_link(old)))
+    assert lan.renew(lan.arrive(60)) == {LEASE_S}
+    lan.kill(old)
+    lan.start(survivor)
+    lan.run_for(120)
+    return lan
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_claim_does_not_succeed_because_the_survivor_stops_instead_of_consenting(survivor):
+    lan = after_service_alone_in_the_office(survivor)
+    perform(lan, survivor, "retire join")
+    until = lan.now + 60
+    while not any(block.state == BlockState.CLAIMING for block in lan.nodes[NEW].block_views(lan.now)):
+        assert lan.now < until
+        lan.run_for(0.1)
+    lan.stop(survivor)
+    assert lan.arrive(RANGE_SIZE) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["wait wait kill survivor-down wait", "kill survivor-down wait wait"])
+def test_the_end_of_the_short_leases_frees_nothing_in_a_subnet_that_only_the_old_server_has_used(survivor, steps):
+    lan = after_service_alone_in_the_office(survivor)
+    perform(lan, survivor, f"retire join {steps}")
+    assert lan.arrive(RANGE_SIZE) == []
+    lan.run_for(LEASE_S)
+    assert len(lan.arrive(RANGE_SIZE)) > 120
+    assert lan.duplicates == []
 
 
 @pytest.mark.parametrize("survivor", [0, 1])

@@ -6,6 +6,7 @@ import math
 from dataclasses import replace
 from typing import Final
 
+from ...primitives.identifiers import NodeIdentity
 from ..errors import require
 from ..records import StoredNode
 from ..state.component import Component, State
@@ -56,6 +57,7 @@ class Standing(Component):
         super().__init__(state)
         self.state = CURRENT
         self.unconfirmed_at = -math.inf  # a synchronisation counts if it is later
+        self.informed_by: set[NodeIdentity] = set()  # the partners that have synchronised since then
         self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
         self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed
         self._forgotten_until: float | None = None  # stored: the end of an unknown partner's leases
@@ -113,7 +115,8 @@ class Standing(Component):
     def wait(self, now: float) -> None:
         """Hold new clients back until the partners have had the time to boot too. A restart begins the wait anew."""
         self._enter(WAITING, now)
-        self.unconfirmed_at, self._alive_at = now, None
+        self._doubt(now)
+        self._alive_at = None
 
     def note_forgotten(self, now: float) -> None:
         """Wait as after a long absence, and allow for an unknown partner for a lease time."""
@@ -124,6 +127,12 @@ class Standing(Component):
         """Stop allowing for an unknown partner: a peer or the operator has told this node what there is."""
         self._forgotten_until = None
 
+    def note_synchronised(self, partners: list[NodeIdentity]) -> bool:
+        """Record that these partners have told all that they did in this node's absence. Returns whether one is new."""
+        is_new = not self.informed_by.issuperset(partners)
+        self.informed_by.update(partners)
+        return is_new
+
     def serve_alone(self, now: float) -> None:
         """Allocate this node's own free addresses, although the partners have not confirmed its tables."""
         self._enter(ALONE, now)
@@ -131,7 +140,8 @@ class Standing(Component):
     def demote(self, now: float) -> None:
         """Leave new clients to a partner that serves without this node."""
         self._enter(DEMOTED, now)
-        self.unconfirmed_at, self._alive_at = now, None
+        self._doubt(now)
+        self._alive_at = None
 
     def hand_over(self) -> None:
         """Promise, at a clean stop, to claim no block and believe no client until this node is confirmed again."""
@@ -140,8 +150,11 @@ class Standing(Component):
 
     def _enter(self, state: StandingState, now: float) -> None:
         if self.state.is_confirmed and not state.is_confirmed:
-            self.unconfirmed_at = now
+            self._doubt(now)
         self.state = state
+
+    def _doubt(self, now: float) -> None:
+        self.unconfirmed_at, self.informed_by = now, set()
 
     # --- the store --------------------------------------------------------------------------------
 

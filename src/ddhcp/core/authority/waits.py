@@ -178,17 +178,24 @@ class Waits(Component):
         wait = Wait(SERVED_ALONE, -math.inf if state.is_confirmed or state is ALONE else math.inf)
         if state is ALONE:
             for peer in self._peers.partners.values():
-                wait = wait.or_longer(self.for_share(peer, index))
+                if peer.is_down or peer.address not in self._standing.informed_by:
+                    wait = wait.or_longer(self.for_share(peer, index))
         return wait
 
     def for_takeover(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the free addresses of a block's former members (rule 6)."""
-        wait = self.for_cover(replicas).or_longer(
-            Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
-        )
-        return wait.or_longer(self._for_service_alone(replicas))
+        unreplicated = Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
+        return self._for_lost_copies(replicas).or_longer(unreplicated).or_longer(self._for_service_alone(replicas))
 
     def for_cover(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait until the members that are down no longer count as lost."""
+        wait = self._for_lost_copies(replicas)
+        if wait.ends_at == -math.inf or not self._has_lost_unmet(replicas):
+            return wait
+        # That loss also withholds the member's share of the subnets in which this node stores no block.
+        return wait.or_longer(Wait(NEVER_MET, replicas.lost_at + with_margin_s(self._context.longest_term_s)))
+
+    def _for_lost_copies(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the full-length leases of the members that are down, if no running member has them."""
         if not self._is_vouched_for(replicas):
             return Wait(NEVER_MET, self.for_full_copy(replicas).ends_at if self._knows_lease_times() else math.inf)
@@ -225,9 +232,11 @@ class Waits(Component):
 
     def _is_vouched_for(self, replicas: ReplicaSet) -> bool:
         """Return False if this node knows a lost member only through members that may have missed its leases."""
-        if not replicas.peers or not all(peer.is_unconfirmed for peer in replicas.peers):
-            return True
-        return not any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
+        are_in_doubt = bool(replicas.peers) and all(peer.is_unconfirmed for peer in replicas.peers)
+        return not (are_in_doubt and self._has_lost_unmet(replicas))
+
+    def _has_lost_unmet(self, replicas: ReplicaSet) -> bool:
+        return any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
 
     def _unmet_partner_until(self) -> float:
         unmet = self._replica_sets.unmet_members() if self._may_be_partner() else None

@@ -204,6 +204,8 @@ class Absences(Component):
         standing, live = self._standing, self._live_partners()
         compared = [peer for peer in live if self._channels.has_compared(peer, standing.unconfirmed_at)]
         missing = [peer for peer in live if peer not in compared]
+        if standing.note_synchronised([peer.address for peer in compared]):
+            self._supervisor.review_all()
         # Two stale nodes must not vouch for each other while the one that carried on is still off.
         is_vouched = any(not peer.is_unconfirmed for peer in compared)
         are_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)

@@ -206,6 +206,8 @@ class ClaimArbitration(Component):
 
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
+        if block.was_free and self.waits_for_unmet(block.index, now):  # the last arbiter has stopped during the claim
+            return False
         is_adopted = not block.was_free and not block.is_forfeited
         return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))
 
