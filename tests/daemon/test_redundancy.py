@@ -364,6 +364,42 @@ def test_explain_gives_the_wait_of_a_reservation_that_a_missing_partner_has_not_
     assert lan.held[900] == address
 
 
+@pytest.mark.parametrize("joins", [False, True])
+def test_explain_names_the_missing_server_for_which_a_reservation_waits(joins) -> None:
+    lan = pair()
+    kill(lan)
+    if joins:
+        lan.join()
+    hosts = dict(enumerate(sorted(set(range(0x0A000083, 0x0A0000FF, 9)).difference(lan.held.values())), 900))
+    policy = Policy(reservations=tuple(Reservation((mac(host),), address=x) for host, x in hosts.items()))
+    for server in lan.running():
+        lan.feed(server, e.Reconfigure(replace(lan.nodes[server].config, policy=policy)))
+    lan.run_for(20)
+    lacking = {host for host, x in hosts.items() if not (lan.boot(host) or lan.boot(host)) or lan.held[host] != x}
+    assert lacking
+    for server in lan.running():
+        for host, address in hosts.items():
+            for subject in (dotted(address), mac(host).hex(":")):
+                said = " ".join(Host(lan, server).ask("explain", subject=subject)["because"])
+                assert ("may not know the reservation" in said) == (host in lacking), said
+
+
+def test_end_wait_is_advised_for_every_running_server_and_frees_the_addresses_then(capsys) -> None:
+    lan = pair()
+    lan.stop(0)
+    lan.kill(1)
+    lan.start(0)
+    lan.retire(1, at=0)
+    assert "`ddhcpctl end-wait` frees them now" in str(Host(lan, 0).ask("status")["problems"])
+    lan.join()
+    for server in (2, 0):
+        assert "`ddhcpctl end-wait` on every running server frees" in str(Host(lan, server).ask("status")["problems"])
+        commands.end_wait(Host(lan, server), Namespace(json=False))
+        assert "Each server has its own waits" in capsys.readouterr().out
+    lan.run_for(20)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
 def test_a_subnet_is_named_once_with_its_longest_wait() -> None:
     waits = [WaitView("two-losses", ("a",), 3600), *[WaitView("unreplicated", x, 600) for x in (("a", "b"), ("c",))]]
     assert "withheld for another 1h 00m in a, and for another 10m 00s in b, c: two" in describe_waits(waits)

@@ -509,6 +509,7 @@ class Retired(NamedNode):
 
 class WaitsEnded(TypedDict):
     ended_s: Annotated[Count, "What was left of the longest wait"]
+    others: NotRequired[Annotated[list[str], "Running partners, which may have a wait for the same addresses"]]
 
 
 class AlertDestination(TypedDict):

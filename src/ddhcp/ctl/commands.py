@@ -337,7 +337,12 @@ def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Stop waiting for leases that this node may not know."""
-    return _run_and_report(daemon, options, "end-wait", "This server no longer waits for unknown leases.")
+    found = _run_and_report(daemon, options, "end-wait", "This server no longer waits for unknown leases.")
+    if not options.json and found.get("others"):
+        from .formatting import safe
+
+        print(safe(f"Each server has its own waits. Run this on {', '.join(found['others'])} too, unless you have."))
+    return found
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -418,6 +418,10 @@ class Inspection(Component):
         """Return the wait that keeps new clients from an address or slot, if there is one."""
         return self._redundancy.waits.at(address, now)
 
+    def missing_for_reservation(self, address: Address, now: float) -> list[NodeIdentity]:
+        """Return the missing servers that keep a host from its reserved address until they are declared down."""
+        return self._redundancy.waits.missing_for_reservation(address, now)
+
     def known_peers(self, now: float) -> list[ReplicaPeerView]:
         """Return the failover state of all ddhcp peers, including those that share no leases with this node."""
         return self._redundancy.known_peers(self.name_of, now)

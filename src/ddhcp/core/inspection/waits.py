@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
-from ..authority.waits import UNREPLICATED, Wait
+from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, UNREPLICATED, Wait
 from ..identity.peer import Peer
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
@@ -15,6 +16,8 @@ from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
 from ..wiring import Components
+
+SAME_END_S: Final = 5.0  # the instant of one loss differs by that much between the blocks, if peers have told it
 
 
 class WaitInspection(Component):
@@ -37,12 +40,14 @@ class WaitInspection(Component):
                 if self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes:
                     key = wait.reason.name, scope
                     longest[key] = max(longest.get(key, now), wait.ends_at)
-        groups: dict[tuple[str, float], set[str]] = {}
-        for (reason, scope), ends_at in longest.items():
-            groups.setdefault((reason, ends_at), set()).add(self._subnet(scope))
-        views = [WaitView(reason, tuple(sorted(subnets)), at - now) for (reason, at), subnets in groups.items()]
+        groups: list[tuple[Wait, set[str]]] = []
+        for (reason, scope), ends_at in sorted(longest.items(), key=lambda each: (each[0][0], -each[1])):
+            if not groups or groups[-1][0].reason.name != reason or groups[-1][0].ends_at > ends_at + SAME_END_S:
+                groups.append((Wait(REASONS[reason], ends_at), set()))
+            groups[-1][1].add(self._subnet(scope))
         if (wait := self._waits.for_partners(now)).ends_at > now:
-            views.append(WaitView(wait.reason.name, (), wait.ends_at - now))
+            groups.append((wait, set()))
+        views = [self._view(wait, subnets, now) for wait, subnets in groups]
         return tuple(sorted(views, key=lambda view: -view.ends_s))
 
     def at(self, address: Address, now: float) -> WaitView | None:
@@ -60,7 +65,25 @@ class WaitInspection(Component):
         elif not replicas.has_live(self._leases.allocator(address)):
             wait = wait.or_longer(self._waits.for_takeover(replicas))
         subnet = self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
-        return WaitView(wait.reason.name, (subnet,), wait.ends_at - now) if wait.ends_at > now else None
+        return self._view(wait, {subnet}, now) if wait.ends_at > now else None
+
+    def missing_for_reservation(self, address: Address, now: float) -> list[NodeIdentity]:
+        """Return the missing servers that may lease a reserved address unaware, and are not declared down."""
+        index, leases = self._context.pool.index_of(address), self._leases
+        if leases.plan.reservation(address) is None or leases.binding(address) is not None:
+            return []
+        if not self._is_subject(address, None, now):
+            return []
+        if (replicas := self._replica_sets.get(index)) is not None and replicas.epoch:
+            return [x.address for x in replicas.peers if x.address == leases.allocator(address) and x.is_unreachable]
+        unmet = [node for node, until in self._replica_sets.unmet_members().items() if until == math.inf]
+        missing = [peer.address for peer in self._arbitration.missing_arbiters(index, now) if not peer.is_down]
+        return missing + unmet if unmet and self._placement.was_share_of(unmet, index) else missing
+
+    def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
+        has_partner = not all(peer.is_unreachable or peer.is_down for peer in self._peers.partners.values())
+        is_shared = has_partner and wait.reason.addresses in (PARTNERS_FREE, ENDED)
+        return WaitView(wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, is_shared)
 
     def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
         """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""

@@ -20,7 +20,7 @@ from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
 from .rows import address_text, block_row, holder_text, mac_text, node_text
-from .waits import describe_waits
+from .waits import why_withheld
 
 LeaseRow = Callable[[StoredLease], Mapping[str, object]]
 
@@ -111,7 +111,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     reserved = inspect.is_reserved(address)
     known = lease or _running(inspect.record(address))
     because = []
-    host, wait = node.config.policy.hosts.by_address.get(address), inspect.wait_for(address, now)
+    host, withheld = node.config.policy.hosts.by_address.get(address), why_withheld(inspect, address, now)
     if host is not None:
         who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
@@ -125,15 +125,13 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         because.append(
             f"The address has no lease here, but {node_text(inspect, allocator)} may have leased it unheard."
         )
-    elif wait is not None or (block is None and (host is not None or inspect.believes_clients(now))):
+    elif withheld or (block is None and (host is not None or inspect.believes_clients(now))):
         because.append("The address has no lease here.")
     elif block is None:
         because.append("The address has no lease. A client that requests the address is refused.")
     elif block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
-    because += _describe_subnet(node, address, now)
-    if wait is not None:
-        because.append(describe_waits([wait]))
+    because += _describe_subnet(node, address, now) + withheld
     decisions = decisions_for_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,

@@ -29,7 +29,7 @@ from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
 from .edit_rules import as_reserved
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
-from .waits import describe_waits
+from .waits import why_withheld
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -180,15 +180,15 @@ class ReservationList:
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
-        if (wait := node.inspect.wait_for(host.address, now)) is not None:
-            return [f"{who} reserves {dotted(host.address)} for it. That address is withheld.", describe_waits([wait])]
+        if withheld := why_withheld(node.inspect, host.address, now):
+            return [f"{who} reserves {dotted(host.address)} for it. That address is withheld.", *withheld]
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
 
     def _why_not(self, chaddr: bytes, address: Address, now: float) -> str:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
         inspect = self._node.inspect
-        lease, present = inspect.lease(address), inspect.lease_of(chaddr)
+        lease, present = inspect.record(address), inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
         if address in self._node.held():

@@ -63,9 +63,10 @@ def retire_peer(
 
 def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> replies.WaitsEnded:
     """Execute ``end-wait``."""
-    left_s = wait_s(node.inspect.redundancy(now))
+    view = node.inspect.redundancy(now)
     feed(EndWaits())
-    return {"ended_s": math.ceil(left_s)}
+    others = [label(peer) for peer in view.peers if peer.is_partner and peer.state == "up"]
+    return {"ended_s": math.ceil(wait_s(view)), "others": others if any(x.is_shared for x in view.waits) else []}
 
 
 def _silent(peer: ReplicaPeerView) -> ReplicaPeerView:

@@ -8,8 +8,11 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
 from ...core.authority.waits import ALL_FREE, ENDED, OWN_FREE, PARTNERS_FREE, REASONS
+from ...core.inspection.tables import Inspection
 from ...core.views import RedundancyView, WaitView
+from ...primitives.identifiers import Address
 from .health import Problem, finding, listed
+from .rows import node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -35,7 +38,20 @@ def describe_waits(waits: list[WaitView]) -> str:
     subnets = {time: [x for x in sorted(times) if times[x] == time] for time in dict.fromkeys(map(_time, waits))}
     spans = [f"{time} in {listed(names)}" for time, names in subnets.items() if names] or [_time(waits[0])]
     text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
-    return f"{text} If {reason.needless_if}, `{END_WAIT}` frees them now." if reason.needless_if else text
+    where = " on every running server" if waits[0].is_shared else ""
+    return f"{text} If {reason.needless_if}, `{END_WAIT}`{where} frees them now." if reason.needless_if else text
+
+
+def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
+    """Say why and until when no client gets an address; empty if nothing withholds it."""
+    wait = inspect.wait_for(address, now)
+    because = [] if wait is None else [describe_waits([wait])]
+    if missing := [node_text(inspect, node) for node in inspect.missing_for_reservation(address, now)]:
+        because.append(
+            f"Server {missing[0]} is missing, and may not know the reservation. The host gets its reserved address "
+            "when that server is back, or after `ddhcpctl peer-down` and the wait that follows."
+        )
+    return because
 
 
 def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:

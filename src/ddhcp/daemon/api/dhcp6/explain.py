@@ -23,7 +23,7 @@ from ..arguments import Answer, RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
 from ..health import listed
 from ..rows import mac_text, node_text
-from ..waits import describe_waits
+from ..waits import why_withheld
 
 Row = dict[str, Any]
 
@@ -78,8 +78,7 @@ class Explainer:
             return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
-        if (wait := node.inspect.wait_for(slot, now)) is not None:
-            because.append(describe_waits([wait]))
+        because += why_withheld(node.inspect, slot, now)
         because += self._management(slot, now, is_bound=lease is not None)
         decisions = [
             self._row(client, decision, now)
@@ -88,14 +87,18 @@ class Explainer:
         ]
         return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": decisions, "because": because}
 
-    def _withheld(self, reserved: Iterable[Prefix]) -> list[str]:
-        """Describe the waits that keep a host from its reserved address or prefix."""
-        because = []
-        for each in reserved:
-            found = self._slots.find(each)
-            if found is not None and (wait := self._node.inspect.wait_for(found[0], self._clock())) is not None:
-                because += [f"{each} is withheld.", describe_waits([wait])]
-        return because
+    def _obstacles(self, host: Reservation, reserved: Prefix, now: float) -> list[str]:
+        """Say what keeps a host from its reserved address or prefix."""
+        inspect, found = self._node.inspect, self._slots.find(reserved)
+        if found is None:
+            return []
+        if withheld := why_withheld(inspect, found[0], now):
+            return [f"{reserved} is withheld.", *withheld]
+        lease = inspect.record(found[0])
+        holder = self._slots.binding(lease) if lease is not None and lease.state == "leased" else None
+        if lease is None or holder is None or holder.duid in host.duids or holder.mac in host.hardware_addresses:
+            return []
+        return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now)
 
     def _outside(self, wanted: Prefix) -> str:
         for subnet in self._node.config.policy.subnets6:
@@ -177,7 +180,7 @@ class Explainer:
         for host in hosts:
             if reserved := _reserved(host, self._node):
                 because.append(f"{_origin(host)} reserves {' and '.join(map(str, reserved))} for it.")
-                because += self._withheld(reserved)
+                because += [line for each in reserved for line in self._obstacles(host, each, now)]
         silent = (
             "No recent DHCPv6 message from this client: it is on another network, its packets do not arrive here, or "
             "no router advertisement has the M flag."

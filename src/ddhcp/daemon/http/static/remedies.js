@@ -29,7 +29,7 @@ const COMMANDS = {
   "end-wait": () => ({
     title: "End the wait",
     help: "This server uses the withheld addresses now. If a lease that it does not know still runs, "
-      + "two clients can get the same address.",
+      + "two clients can get the same address. Each running server has its own wait.",
     action: "End the wait",
     done: "The wait has ended.",
     path: "end-wait",
