@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
-from test_failover_model import MODEL, check
+
+from support.models import check, rules_of
 
 pytestmark = pytest.mark.slow
 
-RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "claims.pml").read_text().partition("RULE(")[0], re.MULTILINE)
+RULES = rules_of("claims")
 
 STALE_SET = ""
 FORMER_REPLICA = "FORMER=1"

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
-from test_failover_model import MODEL, check
+
+from support.models import check, rules_of
 
 pytestmark = pytest.mark.slow
 
-_DEFINITIONS = (MODEL / "endings.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
-RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+RULES = rules_of("endings")
 
 
 @pytest.mark.parametrize("declines", [0, 1], ids=["release", "decline"])

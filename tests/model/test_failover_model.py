@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import os
-import re
-import subprocess
-from pathlib import Path
-
 import pytest
+
+from support.models import check, rules_of
 
 pytestmark = pytest.mark.slow
 
-MODEL = Path(__file__).parents[2] / "model"
-RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "failover.pml").read_text().partition("RULE(")[0], re.MULTILINE)
+RULES = rules_of("failover")
 
 PAIR = "NODES=2 MEMBERS=1 RETURNS=1 DELAY=1 CLEARS=1"
 THREE = "MOVES=1"
@@ -36,11 +32,6 @@ NEEDED_IN = {
     "BELIEF_SPARES_REJOINED": PAIR_BELIEVING,
     "CLIENT_HAS_LEASE": PAIR_BELIEVING,
 }
-
-
-def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
-    command = ["sh", str(MODEL / "check"), *parameters.split()]
-    return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
 
 
 @pytest.mark.parametrize("parameters", VERIFIED)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
-from test_failover_model import MODEL, check
+
+from support.models import check, rules_of
 
 pytestmark = pytest.mark.slow
 
-_DEFINITIONS = (MODEL / "replacement.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
-RULES = re.findall(r"^#define (\w+) \d+ +/\*", _DEFINITIONS, re.MULTILINE)
+RULES = rules_of("replacement")
 
 
 @pytest.mark.parametrize("returns", [0, 1])

@@ -1,0 +1,23 @@
+"""Run SPIN on the models in model/."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+MODEL = Path(__file__).parents[2] / "model"
+
+
+def rules_of(model: str) -> list[str]:
+    """Return the rules and assumptions that ``WITHOUT`` can leave out of a model."""
+    definitions = (MODEL / f"{model}.pml").read_text().partition("-DWITHOUT=NAME")[2].partition("RULE(")[0]
+    rules = re.findall(r"^#define (\w+) \d+ +/\*", definitions, re.MULTILINE)
+    assert rules
+    return rules
+
+
+def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
+    command = ["sh", str(MODEL / "check"), *parameters.split()]
+    return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
