@@ -26,7 +26,7 @@
 #define RESERVED_WAITS 12          /* the newcomer binds a reserved address only when it could claim the block unasked */
 #define NEWCOMER_ASKS 13           /* for a lease time after the loss, it still asks a survivor that it can reach */
 #define COVER_WAITS_LONGEST 14     /* a wait covers the loss only after the longest lease time of all subnets */
-#define KEEPS_LOSS_ON_RECORD 15    /* for that time, the newcomer releases no block whose replica set lists the loss */
+#define KEEPS_LOSS_ON_RECORD 15    /* until it has covered the loss, the newcomer releases no block that lists it */
 /* An assumption, which can be left out in the same way. */
 #define DECLARED_STAYS_OFF 16      /* the old server does not run unheard after it was declared down */
 #if defined(WITHOUT) && !WITHOUT
@@ -197,7 +197,7 @@ end:
         printf("the newcomer claims the block with the survivor's consent\n");
         owns_block = 1 END
     :: STEP is_configured && is_survivor_down && newcomer.is_old_down && newcomer.down_for >= SHORT_LEASE &&
-            NEEDS(KEEPS_LOSS_ON_RECORD, newcomer.down_for >= LEASE) && !has_returned ->
+            NEEDS(KEEPS_LOSS_ON_RECORD, is_covered) && !has_returned ->
         printf("the newcomer releases its blocks in the other subnet, forgets the loss, and claims this block\n");
         owns_block = 1 END
     :: STEP is_configured && owns_block && !newcomer.knows_binding ->

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from itertools import count, takewhile
 
 import pytest
 
 from ddhcp.dhcp6.constants import SOLICIT
-from support.lived_in.network import ANNEX, DEVICES, FREE_AT_HOME, GUESTS, HOME, PREFIX, newcomer
+from support.lived_in.network import (
+    ANNEX,
+    DEVICES,
+    FREE_AT_HOME,
+    GUESTS,
+    HOME,
+    PREFIX,
+    SERVERS,
+    newcomer,
+    shared_configuration,
+)
 from support.lived_in.virtual import LivedInLan, lived_in
 
 __all__ = ["lived_in"]
@@ -84,6 +95,74 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     assert fill(lived_in) == FREE_AT_HOME - withheld < FREE_AT_HOME
     survivor.json("end-wait")
     assert fill(lived_in, FREE_AT_HOME - withheld) == withheld
+
+
+def explained(lan: LivedInLan, server: int, address: str) -> str:
+    return " ".join(lan.servers[server].ask("explain", subject=address)["because"])
+
+
+def free_at_home(lan: LivedInLan) -> list[str]:
+    return [x for n in range(100, 140) if (x := f"{HOME}{n}") not in lan.residents.addresses.values()]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_server_is_replaced_while_reservations_change_and_then_the_survivor_fails(
+    lived_in: LivedInLan, survivor: int
+) -> None:
+    residents, new = lived_in.residents, 2
+    lived_in.kill(1 - survivor)
+    lived_in.servers[survivor].json("retire", SERVERS[1 - survivor])
+    lived_in.join()
+    withheld = [x for x in free_at_home(lived_in) if "withheld for another" in explained(lived_in, survivor, x)]
+    assert withheld == [x for x in free_at_home(lived_in) if "withheld for another" in explained(lived_in, new, x)]
+
+    tv, host = DEVICES[0], newcomer(50)
+    for device, address in ((tv, residents.addresses["tv"]), (host, withheld[0])):
+        lived_in.servers[new].json("reserve", device.mac.hex(":"), address)
+    residents.rebind(residents.awake)
+    assert residents.boot(host) not in withheld
+    assert fill(lived_in) == FREE_AT_HOME - len(withheld) - 1
+
+    lived_in.pass_time(300)
+    residents.rebind(residents.awake)
+    lived_in.pass_time(330)
+    residents.rebind(x for x in residents.awake if x is not host)
+    assert residents.boot(host) == withheld[0]
+    assert [lived_in.servers[x].json("status")["redundancy"]["waits"] for x in (survivor, new)] == [[], []]
+
+    lived_in.kill(survivor)
+    residents.rebind(residents.awake)
+    residents.reboot(x for x in residents.asleep if x.link != GUESTS)
+    held = lived_in.router.held
+    lived_in.router.rebind()
+    assert lived_in.router.held == held
+
+
+@pytest.mark.slow
+def test_a_replacement_names_the_survivor_whose_wait_it_cannot_end(lived_in: LivedInLan) -> None:
+    lived_in.stop(0)
+    lived_in.kill(1)
+    lived_in.start(0)
+    survivor = lived_in.manage_anew(0)
+    survivor.ask("config-apply", toml=shared_configuration("client0"))
+    survivor.json("retire", "cellar")
+    lived_in.join()
+    addresses = [*free_at_home(lived_in), *(f"{GUESTS}{n}" for n in range(50, 90))]
+    withheld = [x for x in addresses if "withheld for another" in explained(lived_in, 0, x)]
+    assert len(withheld) > 8
+    assert all(re.search("withheld for|attic .* withholds some", explained(lived_in, 2, x)) for x in withheld)
+
+    lived_in.servers[2].json("end-wait")
+    fill(lived_in)
+    for _ in range(12):
+        assert not lived_in.residents.boot(newcomer(99), attempts=1)
+    (problem,) = (x for x in lived_in.servers[2].json("status")["problems"] if x["name"] == "clients-unanswered")
+    assert "a wait runs on attic for another 7d" in problem["text"]
+    survivor.json("end-wait")
+    lived_in.pass_time(15)
+    assert lived_in.residents.boot(newcomer(99))
+    assert "withh" not in " ".join(explained(lived_in, 2, x) for x in free_at_home(lived_in))
 
 
 @pytest.mark.slow

@@ -351,7 +351,7 @@ def test_explain_gives_the_wait_of_a_reservation_that_a_missing_partner_has_not_
     lan = pair()
     kill(lan)
     lan.declare_down(1, at=0)
-    address = next(x for x in range(0x0A000081, 0x0A0000FF) if lan.nodes[0].inspect.wait_for(x, lan.now))
+    address = next(x for x in range(0x0A000081, 0x0A0000FF) if lan.nodes[0].inspect.waits.at(x, lan.now))
     policy = Policy(reservations=(Reservation((mac(900),), address=address),))
     lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, policy=policy)))
     assert lan.boot(900)

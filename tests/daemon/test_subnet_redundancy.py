@@ -499,6 +499,6 @@ def test_a_malformed_report_is_dropped(data):
 
 
 def test_a_report_may_gain_fields():
-    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, True, "new"]], [], "new"]
+    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, True, 7, "new"]], [], "new"]
     found = reports.unpack(reports.Report, zlib.compress(json.dumps(later).encode()))
     assert found.subnets[0].paths == [reports.Path("", 2, 3)]

@@ -209,7 +209,7 @@ class Node:
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         if self._peers.partners:
-            components.partners.restore_known_terms(event.leases)
+            components.partners.restore_known_terms(event.leases, now)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
         components.absences.on_start(event, now)

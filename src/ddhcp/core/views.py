@@ -129,13 +129,13 @@ class ReplicaPeerView:
 class WaitView:
     """Addresses that this node withholds for ``ends_s`` more seconds, by the name of the ``reason``.
 
-    ``subnets``: where, in CIDR notation; empty for everywhere. ``is_shared``: running partners may wait too.
+    ``subnets``: where, in CIDR notation; empty for everywhere. ``others``: running partners that may wait too.
     """
 
     reason: str
     subnets: tuple[str, ...]
     ends_s: float
-    is_shared: bool = False
+    others: tuple[NodeIdentity, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

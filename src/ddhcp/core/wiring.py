@@ -155,7 +155,9 @@ class Components(State):
         claimer = self.claimer = BlockClaimer(self, standing, waits, learning, placement, arbitration, claims)
         orphans = self.orphans = Orphans(self, placement, claimer)
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
-        own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
+        own_blocks = self.own_blocks = OwnBlocks(
+            self, self.waits, persisted_claims, arbitration, announcer, claimer, orphans
+        )
         peer_claims = self.peer_claims = PeerClaims(
             self, activity, sync, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
         )
@@ -331,6 +333,8 @@ class Components(State):
         self.times.follow_configuration()
         self.channels.confirm_lease_time(now)
         self._advertise_links(now, only)
+        if self.context.served:
+            self.times.note_serving(self.partners.agreed_at(now), now)
 
     def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:
         served = self.policies.subnets.served()

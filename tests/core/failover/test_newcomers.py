@@ -34,6 +34,7 @@ def perform(lan, survivor, steps):
         "join": lan.join,
         "slow-join": lambda: lan.join(unconfigured_s=700),
         "restart": lambda: lan.start(NEW),
+        "clean-restart": lambda: (lan.stop(NEW), lan.start(NEW)),
         "kill": lambda: lan.kill(survivor),
         "stop": lambda: lan.stop(survivor),
         "survivor-down": lambda: lan.declare_down(survivor, at=NEW),
@@ -73,7 +74,7 @@ def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(su
 
 
 def shown_as_withheld(lan, server):
-    views = {x: lan.nodes[server].inspect.wait_for(x, lan.now) for x in range(0x0A000081, 0x0A0000FF)}
+    views = {x: lan.nodes[server].inspect.waits.at(x, lan.now) for x in range(0x0A000081, 0x0A0000FF)}
     return {address: view for address, view in views.items() if view}
 
 
@@ -350,7 +351,7 @@ def test_the_status_names_a_subnet_in_which_no_block_is_claimed_yet(survivor, st
     lan.kill(1 - survivor)
     perform(lan, survivor, steps)
     inspect = lan.nodes[lan.running()[0]].inspect
-    explained = {x.subnets for address in range(0x0A000100, 0x0A000200) if (x := inspect.wait_for(address, lan.now))}
+    explained = {x.subnets for address in range(0x0A000100, 0x0A000200) if (x := inspect.waits.at(address, lan.now))}
     assert explained == {("10.0.1.0/24",)}
     assert "10.0.1.0/24" in [subnet for wait in inspect.redundancy(lan.now).waits for subnet in wait.subnets]
 
@@ -423,7 +424,14 @@ def test_a_claim_does_not_succeed_because_the_survivor_stops_instead_of_consenti
 
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
-@pytest.mark.parametrize("steps", ["wait wait kill survivor-down wait", "kill survivor-down wait wait"])
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "wait wait kill survivor-down wait",
+        "kill survivor-down wait wait",
+        "kill survivor-retired wait wait wait wait clean-restart",
+    ],
+)
 def test_the_end_of_the_short_leases_frees_nothing_in_a_subnet_that_only_the_old_server_has_used(survivor, steps):
     lan = after_service_alone_in_the_office(survivor)
     perform(lan, survivor, f"retire join {steps}")

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import random
 from collections.abc import Iterator
+from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from support.managed_lan6 import ManagedLan6
+from support.managed_lan6 import ManagedLan6, Server
 
 from .network import GUESTS, HOME, SERVERS, Device, shared_configuration
 from .residents import Residents, answers
@@ -33,6 +35,7 @@ class LivedInLan(ManagedLan6):
     def __init__(self, directory: Path, patch: pytest.MonkeyPatch, resources: contextlib.ExitStack) -> None:
         pool = Pool(int(IPv4Address(f"{HOME}0")), 24, 32)
         super().__init__(directory, patch, resources, SERVERS, pool=pool, policy=Policy(serves_prefix=False))
+        self._blank = self.nodes[0].config
         self.servers[0].ask("config-apply", toml=shared_configuration("client0"))
         self.pass_time(30)
         self.residents = Residents(self._send)
@@ -42,6 +45,18 @@ class LivedInLan(ManagedLan6):
         self.pass_time(15)
         self.residents.renew_short_leases()
         self.pass_time(5)
+
+    def join(self, unconfigured_s: float = 5) -> None:
+        """Add the server "garage", which gets the shared configuration from its peers before it serves its links."""
+        new = len(self.nodes)
+        self.add(Node(replace(self._blank, name="garage"), random.Random(1)))
+        self.servers.append(Server(self, new, self._directory, self._resources))
+        self.feed(new, self.disks[new].start_event())
+        self.feed(new, e.ServerLinkUp(self.server_mac(new), self.addresses[new]))
+        self.pass_time(unconfigured_s)
+        for name in _LINKS:
+            self.feed(new, e.ClientLinkUp(_link(name, new)))
+        self.pass_time(20)
 
     def client_link(self, number: int) -> e.ClientLink:
         return _link("client0", number)

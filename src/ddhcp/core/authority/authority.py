@@ -136,7 +136,7 @@ class Authority(Component):
         if state is states.UNCONFIRMED:
             return self._standing.ends_at
         if state is states.RECOVERING:
-            return self._waits.for_recovery(replicas, SELF).or_longer(self._waits.for_missed_leases(index)).ends_at
+            return self._waits.for_own_addresses(replicas).ends_at
         if state is states.HELD and replicas.unknown_leases_until is not None:
             return replicas.unknown_leases_until
         if state.is_allocating and block is not None and block.state is BlockState.CLAIMED:
@@ -287,6 +287,14 @@ class Authority(Component):
 
     def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None, now: float) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""
+        if not self.is_reserved_at_partners(address, replicas):
+            return False
+        # This node cannot tell which reservations its predecessor knew.
+        is_safe = not self._leases.plan.is_in_ranges(address)
+        return is_safe or not self._waits.may_unmet_have_leases(self._context.pool.index_of(address), now)
+
+    def is_reserved_at_partners(self, address: Address, replicas: ReplicaSet | None) -> bool:
+        """Like :meth:`is_reserved_everywhere`, but only for the nodes that this node has met."""
         plan = self._leases.plan
         if plan.reservation(address) is None or (
             replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)
@@ -294,8 +302,6 @@ class Authority(Component):
             return False
         if not plan.is_in_ranges(address):
             return True
-        if self._waits.may_unmet_have_leases(self._context.pool.index_of(address), now):
-            return False  # this node cannot tell which reservations its predecessor knew
         known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
         # A stopped partner learns of it when it returns. Until then it allocates only the few addresses that it kept.

@@ -159,6 +159,16 @@ class Partners(Component):
         stored = self._leases.binding(address) if is_reserved else None
         return known_s if stored is None else max(known_s, stored.term_s)
 
+    def agreed_at(self, now: float) -> float:
+        """Return until when no other server had a longer lease time than this node. Only partners tell that."""
+        if not self._context.has_partner or math.inf in self._replica_sets.unmet_members().values():
+            return -math.inf
+        at = now
+        for peer in self._peers:
+            if (peer.is_ddhcp or peer.partner_address) and (peer.has_disagreed or not peer.is_down):
+                at = min(at, peer.agreed_at)
+        return at
+
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
         reuse, allocator = self.state(peer).reuse, self._leases.allocator(lease.address)
@@ -258,9 +268,14 @@ class Partners(Component):
         """Forget the handover of a peer that is down and is heard again: it finds a node that has taken over."""
         peer.has_handed_over = False
 
-    def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
+    def on_sync(self, peer: Peer, now: float, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
         peer.is_stopping, peer.known_terms = is_stopping, self._times.terms
+        peer.has_disagreed = peer.may_lease_longer
+        if peer.partner_address and not peer.has_disagreed:
+            peer.agreed_at = now
+            if self._times.awaits_agreement:
+                self._times.note_agreed(self.agreed_at(now))
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
@@ -357,9 +372,9 @@ class Partners(Component):
             peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
 
-    def restore_known_terms(self, leases: Iterable[StoredLease]) -> None:
+    def restore_known_terms(self, leases: Iterable[StoredLease], now: float) -> None:
         """Infer which lease time the partners know: no stored lease is longer than that."""
-        terms = self._times.restore(leases)
+        terms = self._times.restore(leases, now)
         for peer in self._peers.partners.values():
             peer.known_terms = terms
 

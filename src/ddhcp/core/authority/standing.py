@@ -73,10 +73,6 @@ class Standing(Component):
         """Return whether this node has had a sign of a partner, and knows neither that partner nor its leases."""
         return self._forgotten_until is not None and now < self._forgotten_until
 
-    def knows_free_blocks(self, now: float) -> bool:
-        """Return False while leases may run in a block that this partner claimed unheard before it lost its disk."""
-        return not self._context.has_partner or now >= self._context.absence.forgotten_leases_until
-
     @property
     def may_believe(self) -> bool:
         """Whether this node may believe a silent partner's clients, which a partner it has handed over to rules out."""

@@ -14,8 +14,8 @@ from ..records import StoredMember
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
-from ..state.lease import Lease
-from ..state.replica_sets import ReplicaSet
+from ..state.lease import SELF, Lease
+from ..state.replica_sets import DOWN, ReplicaSet
 from .partners import Partners
 from .standing import ALONE, WAITING, Standing
 
@@ -157,35 +157,72 @@ class Waits(Component):
         is_recent = now < self._context.absence.ended_at + SYNCHRONISES_WITHIN_S
         return is_recent and any(replicas.syncing_since is not None for replicas in self._replica_sets.all())
 
+    # --- all unclaimed blocks -----------------------------------------------------------------------
+
+    def for_own_share(self, index: BlockIndex) -> Wait:
+        """Return the wait for a block that this node may have claimed and forgotten, or a partner in its place."""
+        forgotten_until = self._context.absence.forgotten_leases_until if self._context.has_partner else -math.inf
+        return Wait(LOST_STORE, forgotten_until).or_longer(self.for_missed_leases(index))
+
+    def knows_own_share(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the wait of :meth:`for_own_share` is over; cheap enough for every request."""
+        return not self.may_doubt_own_share(now) or now >= self.for_own_share(index).ends_at
+
+    def may_doubt_own_share(self, now: float) -> bool:
+        """Return False if that wait runs in no subnet."""
+        return self._partners.was_replaced or now < self._context.absence.forgotten_leases_until
+
+    def for_left_share(self, index: BlockIndex) -> Wait:
+        """Return the wait after a clean stop: partners that serve without this node claim its share unasked."""
+        return self._for_absence(index) if self._standing.is_back_from_stop else Wait(SERVED_ALONE, -math.inf)
+
+    def may_claim(self, index: BlockIndex, now: float) -> bool:
+        """Return whether none of the waits runs that withhold all unclaimed blocks of a subnet."""
+        if self._standing.is_back_from_stop and (self.awaits_partner() or now < self.for_left_share(index).ends_at):
+            return False
+        return self.knows_own_share(index, now)
+
     # --- the free addresses of a node that is down --------------------------------------------------
 
     def for_share(self, peer: Peer, index: BlockIndex) -> Wait:
         """Return the wait for a block that a peer may have claimed unheard; endless unless that peer is down."""
         if not peer.is_down:
             return Wait(UNREPLICATED, math.inf)
-        ends_at = min(peer.gone_at, self._full_leases_end_at(peer, index))
+        ends_at = min(peer.gone_at, self._times.leases_end_at(index, peer.served_until))
         if peer.protected_until >= peer.gone_at:
             return Wait(SERVED_ALONE, ends_at)
-        is_short = ends_at <= peer.served_until + self._times.lead_s(index) + ROUNDING_S
+        is_short = ends_at <= self._times.short_leases_end_at(index, peer.served_until) + ROUNDING_S
         return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
 
-    def _full_leases_end_at(self, peer: Peer, index: BlockIndex) -> float:
-        return peer.served_until + self._times.unknown_lease_s(index)
+    def for_claimant(self, node: NodeIdentity, index: BlockIndex) -> Wait:
+        """Return the wait for a block that a missing server may have claimed, whether or not this node has met it."""
+        peer = self._peers.get(node)
+        return (
+            self.for_unmet_share(index)
+            if peer is None or self._replica_sets.is_unmet(node)
+            else self.for_share(peer, index)
+        )
 
-    def for_confirmation(self, index: BlockIndex) -> Wait:
-        """Return the wait until no partner can have leases in a block that this node missed in its absence."""
-        state = self._standing.state
-        wait = Wait(SERVED_ALONE, -math.inf if state.is_confirmed or state is ALONE else math.inf)
-        if state is ALONE:
-            for peer in self._peers.partners.values():
-                if peer.is_down or peer.address not in self._standing.informed_by:
-                    wait = wait.or_longer(self.for_share(peer, index))
+    def awaits_partner(self) -> bool:
+        """Return whether a partner that is not down has yet to tell what it did in this node's absence."""
+        standing = self._standing
+        if standing.state is not ALONE:
+            return not standing.state.is_confirmed
+        return not all(x.is_down or x.address in standing.informed_by for x in self._peers.partners.values())
+
+    def _for_absence(self, index: BlockIndex) -> Wait:
+        """Return the wait for what the partners that are down have leased in a block while this node was away."""
+        wait = Wait(SERVED_ALONE, -math.inf)
+        for peer in () if self._standing.state.is_confirmed else self._peers.partners.values():
+            if peer.is_down:
+                wait = wait.or_longer(self.for_share(peer, index))
         return wait
 
     def for_takeover(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the free addresses of a block's former members (rule 6)."""
-        unreplicated = Wait(UNREPLICATED, replicas.lost_at + self._times.lead_s(replicas.index))
-        return self._for_lost_copies(replicas).or_longer(unreplicated).or_longer(self._for_service_alone(replicas))
+        unreplicated = Wait(UNREPLICATED, self._times.short_leases_end_at(replicas.index, replicas.lost_at))
+        wait = self._for_lost_copies(replicas).or_longer(unreplicated).or_longer(self._for_service_alone(replicas))
+        return wait.or_longer(self._for_absence(replicas.index))
 
     def for_cover(self, replicas: ReplicaSet) -> Wait:
         """Return the wait until the members that are down no longer count as lost."""
@@ -205,7 +242,8 @@ class Waits(Component):
         ends_at = -math.inf
         for peer in self._peers.partners.values():
             if not replicas.has_live(peer.address):
-                ends_at = max(ends_at, min(peer.protected_until, self._full_leases_end_at(peer, replicas.index)))
+                leases_end_at = self._times.leases_end_at(replicas.index, peer.served_until)
+                ends_at = max(ends_at, min(peer.protected_until, leases_end_at))
         return Wait(SERVED_ALONE, ends_at)
 
     # --- the share of a member that this node has never met -----------------------------------------
@@ -214,8 +252,8 @@ class Waits(Component):
         """Return the wait for the leases of such a member; endless unless it is down."""
         until = self._unmet_partner_until()
         if until > -math.inf and self.lacks_confirmation():
-            return Wait(NEVER_MET, until + self._times.unknown_lease_s(index))
-        return Wait(UNREPLICATED, until + self._times.lead_s(index))
+            return Wait(NEVER_MET, self._times.leases_end_at(index, until))
+        return Wait(UNREPLICATED, until if math.isinf(until) else self._times.short_leases_end_at(index, until))
 
     def may_unmet_have_leases(self, index: BlockIndex, now: float) -> bool:
         """Return whether the wait of :meth:`for_unmet_share` runs."""
@@ -224,7 +262,13 @@ class Waits(Component):
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
         """Return whether the servers that have met such a member may know of a longer wait."""
         until = self._unmet_partner_until()
-        return until > -math.inf and now < until + self._times.unknown_lease_s(index)
+        return until > -math.inf and now < self._times.leases_end_at(index, until)
+
+    def records_unmet_loss(self, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether this node must keep a replica set, as it knows of such a member only from its sets."""
+        is_recent = now < replicas.lost_at + with_margin_s(self._context.config.lead_time_s)
+        lost = [x for x in replicas.members.values() if x.state == DOWN and (is_recent or not x.is_covered)]
+        return any(self._replica_sets.is_unmet(x.node) for x in lost) and self._may_be_partner()
 
     def lacks_confirmation(self) -> bool:
         """Return whether this node has joined beside a missing member, and may lack that member's leases."""
@@ -262,7 +306,7 @@ class Waits(Component):
         member = replicas.members[node]
         if member.lost_at is None or member.is_cleared:
             return Wait(LOST_STORE, -math.inf)
-        return Wait(LOST_STORE, member.lost_at + self._times.lead_s(replicas.index))
+        return Wait(LOST_STORE, self._times.short_leases_end_at(replicas.index, member.lost_at))
 
     def is_recovering(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> bool:
         """Return whether the wait of :meth:`for_recovery` runs; cheap enough for every request."""
@@ -270,14 +314,18 @@ class Waits(Component):
         is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
         return is_recent and now < self.for_recovery(replicas, node).ends_at
 
+    def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait for the addresses that this node allocates in a block."""
+        return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
+
     def for_full_copy(self, replicas: ReplicaSet) -> Wait:
         """Return the wait until even a full-length lease from a lost member has ended."""
-        return Wait(NO_FULL_COPY, replicas.lost_at + self._times.unknown_lease_s(replicas.index))
+        return Wait(NO_FULL_COPY, self._times.leases_end_at(replicas.index, replicas.lost_at))
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
         """Return the wait for what a partner has leased in this node's place, without hearing it (rule 13)."""
         served_until = max(map(self._partners.served_in_place_until, self._peers.partners.values()), default=-math.inf)
-        return Wait(TAKEN_OVER, served_until + self._times.unknown_lease_s(index))
+        return Wait(TAKEN_OVER, self._times.leases_end_at(index, served_until))
 
     def has_missed_leases(self, index: BlockIndex, now: float) -> bool:
         """Return whether the wait of :meth:`for_missed_leases` runs; cheap enough for every request."""
@@ -291,8 +339,10 @@ class Waits(Component):
         is_later = is_later and not self._partners.has_deaf_partner
         if is_later or not any(self._may_have_granted(each, lease, replicas) for each in replicas.members.values()):
             return Wait(RENEWALS, -math.inf)
-        lease_s = with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
-        return Wait(RENEWALS, max(replicas.lost_at + lease_s, self._for_service_alone(replicas).ends_at))
+        index, lost_at = replicas.index, replicas.lost_at
+        by_default = min(lost_at + with_margin_s(self._times.lease_s(index)), self._times.leases_end_at(index, lost_at))
+        ends_at = max(lost_at + with_margin_s(lease.term_s), by_default)
+        return Wait(RENEWALS, max(ends_at, self._for_service_alone(replicas).ends_at))
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member is lost and can have granted a binding, after its release if there is one."""

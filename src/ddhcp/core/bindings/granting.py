@@ -139,6 +139,7 @@ class Granting(Component):
         if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
             ipv6 = self._leases.plan.binding6(address, key)
         hostname, fqdn_flags = (b"", -1) if is_described else (client.name(), client.fqdn_flags())
+        self._times.lower_term(lease, length.term_s, now)
         lease.describe(hostname, client.relay_info, ipv6, fqdn_flags, length.term_s)
         return lease
 

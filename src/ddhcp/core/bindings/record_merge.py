@@ -244,6 +244,7 @@ class RecordMerger(Component):
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
+        self._times.lower_term(lease, record.term_s, now)
         lease.describe(record.hostname, relay_info, ipv6, record.fqdn_flags, record.term_s)
         if record.flags & wire.IS_CONFIRMED:
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)

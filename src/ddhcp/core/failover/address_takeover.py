@@ -45,6 +45,8 @@ class AddressTakeover(Component):
         complete_at = self._waits.for_full_copy(replicas).ends_at
         if may_lack and not is_whole and complete_at > now:
             return complete_at
+        if any(node != SELF and self._replica_sets.is_unmet(node) for node in replicas.members):
+            self._times.note_joined(replicas.index, now)
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
         return math.inf
 
@@ -82,11 +84,11 @@ class AddressTakeover(Component):
         sets, index = self._replica_sets, replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         former = [node for node in former if not self._partners.keeps_addresses(node)]
-        if not former or not replicas.epoch or replicas.uncompared:
+        if not former or not replicas.epoch or replicas.uncompared or self._waits.awaits_partner():
             return math.inf
         if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
             return math.inf
-        safe_at = self._waits.for_takeover(replicas).or_longer(self._waits.for_confirmation(index)).ends_at
+        safe_at = self._waits.for_takeover(replicas).ends_at
         if safe_at > now:
             return safe_at
         addresses = [address for node in former for address in self._leases.unbound_at(index, node)]

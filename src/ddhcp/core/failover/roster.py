@@ -109,14 +109,14 @@ class RosterExchange(Component):
 
     def _remove_retired(self, now: float) -> bool:
         """Remove the retired peers that nothing depends on. Returns whether others remain."""
-        remain = False
+        remain, sets = False, self._replica_sets
         for node in self._peers.retired:
             peer = self._peers.get(node)
             if peer is None:
                 continue
-            if max(peer.gone_at if peer.is_down else now, peer.protected_until) > now or self._replica_sets.shared_with(
-                node
-            ):
+            # A partner that was removed would count as a member that this node has never met.
+            is_listed = sets.shared_with(node) or (peer.partner_address and sets.is_uncovered(node))
+            if is_listed or max(peer.gone_at if peer.is_down else now, peer.protected_until) > now:
                 remain = True
                 continue
             self._detector.remove_retired(peer)

@@ -33,11 +33,11 @@ from ..views import (
     Sighting,
     Totals,
     Wait,
-    WaitView,
 )
 from ..wiring import Components
 from .redundancy import RedundancyInspection
 from .slots import SlotInspection
+from .waits import WaitInspection
 
 MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgotten
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
@@ -299,12 +299,6 @@ class Inspection(Component):
         lease = self._leases.at(address)
         return lease.place if lease is not None else NO_PEER
 
-    def missing_allocator(self, address: Address) -> NodeIdentity:
-        """Return the node that may give a free address to a client, if that node is out of reach; else b""."""
-        is_stored = self._leases.has_block(self._context.pool.index_of(address))
-        peer = self._peers.get(self._leases.allocator(address)) if is_stored else None
-        return peer.address if peer is not None and peer.is_unreachable and not peer.has_handed_over else NO_PEER
-
     def believes_clients(self, now: float) -> bool:
         """Return whether a client may renew an address that this node does not know, because a partner is silent."""
         return self._partners.believes(None, now)
@@ -414,13 +408,10 @@ class Inspection(Component):
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         return self._redundancy.view(self.name_of, now)
 
-    def wait_for(self, address: Address, now: float) -> WaitView | None:
-        """Return the wait that keeps new clients from an address or slot, if there is one."""
-        return self._redundancy.waits.at(address, now)
-
-    def missing_for_reservation(self, address: Address, now: float) -> list[NodeIdentity]:
-        """Return the missing servers that keep a host from its reserved address until they are declared down."""
-        return self._redundancy.waits.missing_for_reservation(address, now)
+    @property
+    def waits(self) -> WaitInspection:
+        """The queries about withheld addresses."""
+        return self._redundancy.waits
 
     def known_peers(self, now: float) -> list[ReplicaPeerView]:
         """Return the failover state of all ddhcp peers, including those that share no leases with this node."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
+import random
 from collections.abc import Iterator
 from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
-from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, UNREPLICATED, Wait
-from ..identity.peer import Peer
+from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, TAKEN_OVER, Wait
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.relation import is_listed
@@ -18,6 +18,7 @@ from ..views import WaitView
 from ..wiring import Components
 
 SAME_END_S: Final = 5.0  # the instant of one loss differs by that much between the blocks, if peers have told it
+SAMPLED_BLOCKS: Final = 32  # unclaimed ones of a scope, among which a missing server's share is looked for
 
 
 class WaitInspection(Component):
@@ -27,10 +28,9 @@ class WaitInspection(Component):
         super().__init__(components)
         self._waits = components.waits
         self._standing = components.standing
-        self._partners = components.partners
         self._authority = components.authority
         self._arbitration = components.arbitration
-        self._placement = components.placement
+        self._told: dict[NodeIdentity, dict[str, float]] = {}
 
     def all(self, now: float) -> tuple[WaitView, ...]:
         """Return the running waits, one for subnets with the same reason and end. Takes time for each stored block."""
@@ -56,34 +56,75 @@ class WaitInspection(Component):
         replicas, wait = self._replica_sets.get(index), self._waits.for_partners(now)
         if (lease is not None and not _is_over(lease, now)) or not self._is_subject(address, lease, now):
             return None
-        if replicas is None:
-            wait = wait.or_longer(self._for_unclaimed(index, now))
-        elif lease is not None:
+        if replicas is not None and lease is not None:
             wait = wait.or_longer(self._waits.for_binding(lease, replicas))
+        elif replicas is None or self._leases.allocator(address) == NOBODY:
+            claimants = self._arbitration.missing_claimants(index, now)
+            for each in [*self._for_all_blocks(index), *(self._waits.for_claimant(x, index) for x in claimants)]:
+                wait = wait.or_longer(each) if each.ends_at < math.inf else wait
         elif self._leases.allocator(address) == SELF:
             wait = wait.or_longer(self._for_own(replicas))
         elif not replicas.has_live(self._leases.allocator(address)):
             wait = wait.or_longer(self._waits.for_takeover(replicas))
-        subnet = self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
-        return self._view(wait, {subnet}, now) if wait.ends_at > now else None
+        if lease is None and self._authority.is_reserved_at_partners(address, replicas):
+            wait = min(wait, self._waits.for_unmet_share(index), key=lambda each: each.ends_at)
+        return self._view(wait, {self._subnet_at(address)}, now) if wait.ends_at > now else None
 
-    def missing_for_reservation(self, address: Address, now: float) -> list[NodeIdentity]:
-        """Return the missing servers that may lease a reserved address unaware, and are not declared down."""
+    def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
+        """Return the missing servers that may have leased an unbound address unheard, also those that are down."""
+        index = self._context.pool.index_of(address)
+        if self._leases.binding(address) is not None or not self._is_subject(address, None, now):
+            return []
+        if not self._leases.has_block(index) or self._leases.allocator(address) == NOBODY:
+            return self._arbitration.missing_claimants(index, now)
+        peer = self._peers.get(self._leases.allocator(address))
+        return [peer.address] if peer is not None and peer.is_unreachable and not peer.has_handed_over else []
+
+    def is_down(self, node: NodeIdentity) -> bool:
+        """Return whether a missing server was declared down, here or by the partners that have met it."""
+        peer = self._peers.get(node)
+        return peer is None or peer.is_down or self._replica_sets.unmet_members().get(node, math.inf) < math.inf
+
+    # --- the waits of partners --------------------------------------------------------------------
+
+    def ends_by_subnet(self, now: float) -> dict[str, float]:
+        """Return when the last wait in each subnet ends, for the partners. Cheap unless a partner is down."""
+        views = self.all(now) if any(peer.is_down for peer in self._peers.partners.values()) else ()
+        return {subnet: now + view.ends_s for view in reversed(views) for subnet in view.subnets}
+
+    def note_told(self, told: dict[NodeIdentity, dict[str, float]]) -> None:
+        """Remember what the running partners have answered to :meth:`ends_by_subnet`. No decision depends on it."""
+        self._told = told
+
+    def of_partners(self, now: float) -> dict[NodeIdentity, float]:
+        """Return the running partners that withhold addresses, and the seconds until their last wait ends."""
+        ends_at = {node: max(self._told.get(node, {}).values(), default=now) for node in self._running_partners()}
+        return {node: at - now for node, at in ends_at.items() if at > now}
+
+    def of_deciders(self, address: Address, now: float) -> dict[NodeIdentity, float]:
+        """Like :meth:`of_partners`, for the subnet of an unbound address and the partners that decide about it."""
         index, leases = self._context.pool.index_of(address), self._leases
-        if leases.plan.reservation(address) is None or leases.binding(address) is not None:
-            return []
-        if not self._is_subject(address, None, now):
-            return []
-        if (replicas := self._replica_sets.get(index)) is not None and replicas.epoch:
-            return [x.address for x in replicas.peers if x.address == leases.allocator(address) and x.is_unreachable]
-        unmet = [node for node, until in self._replica_sets.unmet_members().items() if until == math.inf]
-        missing = [peer.address for peer in self._arbitration.missing_arbiters(index, now) if not peer.is_down]
-        return missing + unmet if unmet and self._placement.was_share_of(unmet, index) else missing
+        if leases.binding(address) is not None or not self._is_subject(address, None, now):
+            return {}
+        if leases.plan.reservation(address) is not None and self._waits.may_unmet_have_leases(index, now):
+            deciders = self._running_partners()  # they know which reservations the predecessor had
+        elif self.at(address, now) is not None:
+            return {}
+        elif (replicas := self._replica_sets.get(index)) is None or leases.allocator(address) == NOBODY:
+            deciders = self._arbitration.partners_to_ask(index, now)
+        else:
+            deciders = [] if replicas.has_live(leases.allocator(address)) else self._running_partners()
+        ends_at = {node: self._told.get(node, {}).get(self._subnet_at(address), now) for node in deciders}
+        return {node: at - now for node, at in ends_at.items() if at > now}
+
+    def _running_partners(self) -> list[NodeIdentity]:
+        return [x.address for x in self._peers.partners.values() if not (x.is_unreachable or x.is_down)]
+
+    # --- finding waits ----------------------------------------------------------------------------
 
     def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
-        has_partner = not all(peer.is_unreachable or peer.is_down for peer in self._peers.partners.values())
-        is_shared = has_partner and wait.reason.addresses in (PARTNERS_FREE, ENDED)
-        return WaitView(wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, is_shared)
+        others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
+        return WaitView(wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others))
 
     def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
         """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""
@@ -108,43 +149,35 @@ class WaitInspection(Component):
         yield from self._by_unclaimed_block(now)
 
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
-        """Yield the waits for the shares of missing servers. One block stands for the unclaimed blocks of a scope."""
-        plan, partners = self._leases.plan, list(self._peers.partners.values())
-        # A partner that can be asked consents for a member that this node has never met.
-        has_unmet = all(x.is_unreachable for x in partners) and bool(self._replica_sets.unmet_members())
-        if self._standing.state.is_confirmed:
-            partners = [x for x in partners if self._context.assumes_partition and not self._partners.has_left_share(x)]
-        if not has_unmet and not any(now < peer.gone_at < math.inf for peer in partners):
+        """Yield the waits for unclaimed blocks. One block stands for the others of its scope that have the same."""
+        plan = self._leases.plan
+        missing = [x.address for x in self._peers.partners.values() if x.is_down]
+        missing += self._replica_sets.unmet_members()
+        if not missing and not self._waits.may_doubt_own_share(now):
             return
         for scope in plan.scope_numbers:
-            indices = (BlockIndex(index) for blocks in plan.blocks_of(scope) for index in blocks)
-            if (index := next((x for x in indices if x in self._table.free), None)) is not None:
-                yield index, self._for_shares(index, partners)
-                if has_unmet:
-                    yield index, self._waits.for_unmet_share(index)
+            free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
+            for index in free[:1]:
+                yield from ((index, wait) for wait in self._for_all_blocks(index))
+                for node in missing:
+                    wait = self._waits.for_claimant(node, index)
+                    if now < wait.ends_at and any(node in self._arbitration.missing_claimants(x, now) for x in free):
+                        yield index, wait
+
+    def _for_all_blocks(self, index: BlockIndex) -> list[Wait]:
+        return [self._unless_demoted(self._waits.for_own_share(index)), self._waits.for_left_share(index)]
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
-        wait = self._waits.for_recovery(replicas, SELF)
-        if self._standing.state is not DEMOTED:  # while that partner runs, the wait has no end
-            wait = wait.or_longer(self._waits.for_missed_leases(replicas.index))
+        wait = self._unless_demoted(self._waits.for_own_addresses(replicas))
         lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
         return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait
 
-    def _for_unclaimed(self, index: BlockIndex, now: float) -> Wait:
-        if self._standing.is_back_from_stop:  # it has left its own share to its partners
-            return self._for_shares(index, list(self._peers.partners.values()))
-        wait = self._for_shares(index, self._arbitration.missing_arbiters(index, now))
-        unmet, unmet_wait = list(self._replica_sets.unmet_members()), self._waits.for_unmet_share(index)
-        if unmet and unmet_wait.ends_at < math.inf and self._placement.was_share_of(unmet, index):
-            return wait.or_longer(unmet_wait)
-        return wait
+    def _unless_demoted(self, wait: Wait) -> Wait:
+        """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
+        return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
 
-    def _for_shares(self, index: BlockIndex, partners: list[Peer]) -> Wait:
-        wait = Wait(UNREPLICATED, -math.inf)
-        for peer in partners:
-            if peer.is_down:
-                wait = wait.or_longer(self._waits.for_share(peer, index))
-        return wait
+    def _subnet_at(self, address: Address) -> str:
+        return self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
 
     def _subnet(self, scope: ScopeNumber) -> str:
         plan = self._leases.plan

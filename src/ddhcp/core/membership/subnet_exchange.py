@@ -18,7 +18,7 @@ from ...swarm.wide import per_message
 from ..address_set import AddressSet
 from ..compat.capabilities import has_subnets
 from ..compat.older_versions import implied_subnets
-from ..config import NodeConfig
+from ..config import NEVER, NodeConfig
 from ..identity.peer import Peer
 from ..ipv6.prefix import Prefix
 from ..ipv6.slots import tag_of
@@ -160,6 +160,7 @@ class SubnetExchange(Component):
         """Update a peer from its subnet list, and request what is still missing."""
         theirs = self._lists.get(peer.subnets_digest)
         peer.pool = theirs.pool if theirs is not None else None
+        peer.may_lease_longer = theirs is None or shorter_lease_s(theirs, self._own) < NEVER
         if not self._requests and not self._warn_at:
             self._due_at = math.inf
         if theirs is not None:

@@ -82,11 +82,8 @@ class BlockClaimer(Component):
     def _may_claim(self, scope: ScopeNumber, now: float) -> bool:
         context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
-        is_informed = not self._learning.is_running and self._standing.knows_free_blocks(now)
         index = context.pool.index_of(self._leases.plan.address_in(scope))
-        is_informed = is_informed and not self._waits.has_missed_leases(index, now)
-        if self._standing.is_back_from_stop:  # partners that serve without this node claim its share unasked
-            is_informed = is_informed and now >= self._waits.for_confirmation(index).ends_at
+        is_informed = not self._learning.is_running and self._waits.may_claim(index, now)
         return is_active and is_informed and self._standing.may_claim
 
     def want(self, index: BlockIndex, now: float) -> None:

@@ -153,8 +153,10 @@ class ClaimArbitration(Component):
 
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
-        is_own = self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
-        return is_own and not self._waits.may_unmet_have_leases(index, now)
+        return self._is_own_share(index, now) and not self._waits.may_unmet_have_leases(index, now)
+
+    def _is_own_share(self, index: BlockIndex, now: float) -> bool:
+        return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
     def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
         """Return whether to claim a free block alone. A newcomer's share may be part of a missing partner's."""
@@ -178,6 +180,26 @@ class ClaimArbitration(Component):
             return []
         required = self._required_peers(index, now)
         return [peer for peer in required if peer.partner_address and (peer.is_unreachable or peer.is_down)]
+
+    def missing_claimants(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
+        """Return those partners, and the members that this node has never met if they keep it from the block."""
+        missing = [peer.address for peer in self.missing_arbiters(index, now)]
+        if not self._requires_consent or not self._waits.may_unmet_have_leases(index, now):
+            return missing
+        unmet = list(self._replica_sets.unmet_members())
+        # A partner that has met them consents to the blocks that were not their share.
+        is_open = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
+        if is_open:
+            return missing
+        return unmet if self._is_own_share(index, now) else missing + unmet
+
+    def partners_to_ask(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
+        """Return the running partners that decide whether this node may claim a free block."""
+        if not self._requires_consent or self._claims_unasked(index, now):
+            return []
+        return [
+            x.address for x in self._required_peers(index, now) if x.partner_address and not self._is_silent(x, now)
+        ]
 
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""
@@ -279,8 +301,7 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        is_known = self._standing.knows_free_blocks(now) and not self._waits.has_missed_leases(index, now)
-        if self._silent_since_pause(now) or not (was_owner or is_known):
+        if self._silent_since_pause(now) or not (was_owner or self._waits.knows_own_share(index, now)):
             return False
         arbiters = self._arbiters_of(index, now)
         if uses_arbiters(peer) and self._context.address not in arbiters:

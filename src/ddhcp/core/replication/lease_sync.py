@@ -247,7 +247,7 @@ class Channels(Component):
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
-        self._partners.on_sync(peer, is_stopping=message.is_stopping)
+        self._partners.on_sync(peer, now, is_stopping=message.is_stopping)
         self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):

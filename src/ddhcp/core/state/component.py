@@ -28,7 +28,7 @@ class State:
         self.peers = Peers(lambda: context.silence_s)
         self.replica_sets = ReplicaSets(context, self.leases, self.peers)
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
-        self.times = FailoverTimes(context, self.leases)
+        self.times = FailoverTimes(context, self.leases, self.peers)
         self.decisions = Decisions()
         self.demand = Demand()
 

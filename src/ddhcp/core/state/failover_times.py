@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -9,8 +10,9 @@ from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumb
 from ..records import StoredLease
 from .blocks import DRIFT
 from .context import Context
-from .lease import Lease
+from .lease import Lease, is_taken
 from .leases import LeaseTable
+from .peers import Peers
 
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
 
@@ -26,14 +28,27 @@ def margin_s(lease: Lease) -> float:
     return with_margin_s(lease_s) - lease_s
 
 
-class FailoverTimes:
-    """Computes the lease times and lead times (MCLT) that apply to an address block, in seconds."""
+class Period:
+    """From when and until when any server may have granted leases of one length in one subnet."""
 
-    def __init__(self, context: Context, leases: LeaseTable) -> None:
+    __slots__ = ("since", "until")
+
+    def __init__(self, since: float) -> None:
+        self.since = since
+        self.until = math.inf
+
+
+class FailoverTimes:
+    """Computes the lease times and lead times (MCLT) that apply to an address block (``model/lease_times.pml``)."""
+
+    def __init__(self, context: Context, leases: LeaseTable, peers: Peers) -> None:
         self._context = context
         self._leases = leases
+        self._peers = peers
         self.terms: dict[int, int] = {}  # the longest dynamic lease of each subnet; replaced when it changes
-        self._highest: dict[int, int] = {}  # the same, with earlier configurations and the stored leases
+        self._served_terms: dict[int, int] = {}  # the same, when this node last had a client link
+        self._periods: dict[int, dict[int, Period]] = {}  # by subnet and term, of configurations and stored leases
+        self._changed_at = math.inf  # of the periods, until the partners have agreed to the present terms
 
     def subnet_of(self, address: Address) -> int:
         """Return the key of an address in ``terms``."""
@@ -51,22 +66,72 @@ class FailoverTimes:
         terms = {self._key_of(scope): plan.longest_lease_s(scope, default_s) for scope in plan.scope_numbers}
         if terms != self.terms:
             self.terms = terms
-            self._allow_for(terms)
+            self._context.cover_lease(max(terms.values(), default=0))
 
-    def restore(self, rows: Iterable[StoredLease]) -> dict[int, int]:
-        """Allow for the stored dynamic leases, and return the longest of each subnet."""
-        found: dict[int, int] = {}
+    def note_serving(self, agreed_at: float, now: float) -> None:
+        """Count the configured terms as used. A joining server's defaults never are.
+
+        ``agreed_at``: until then, no other server had a longer lease time than this node.
+        """
+        before, self._served_terms = self._served_terms, self.terms
+        for subnet, term_s in self.terms.items() if before is not self.terms else ():
+            if before.get(subnet) != term_s:
+                self._allow_for(subnet, term_s, agreed_at if subnet in before else -math.inf, now)
+
+    @property
+    def awaits_agreement(self) -> bool:
+        """Whether former terms may still be in use at another server."""
+        return self._changed_at < math.inf
+
+    def note_agreed(self, at: float) -> None:
+        """End the periods of the former terms if no other server had them at that instant."""
+        if at <= self._changed_at or self._served_terms is not self.terms:
+            return
+        self._changed_at = math.inf
+        for subnet, periods in self._periods.items():
+            for term_s, period in list(periods.items()):
+                if period.until + with_margin_s(term_s) < at:
+                    del periods[term_s]
+                elif term_s != self.terms.get(subnet):
+                    period.until = min(period.until, at)
+
+    def restore(self, rows: Iterable[StoredLease], now: float) -> dict[int, int]:
+        """Allow for the stored dynamic leases, and return the longest of each subnet.
+
+        Leases that have ended count only in a subnet without others: their lease time may have been lowered long ago.
+        """
+        running: dict[int, int] = {}
+        ended: dict[int, int] = {}
         for row in rows:
             if row.term_s and self._leases.plan.is_dynamic(row.address):
-                subnet = self.subnet_of(row.address)
+                subnet, found = self.subnet_of(row.address), running if row.state in ("leased", "kept") else ended
                 found[subnet] = max(found.get(subnet, 0), row.term_s)
-        self._allow_for(found)
-        return found
-
-    def _allow_for(self, terms: dict[int, int]) -> None:
+        terms = ended | running
         for subnet, term_s in terms.items():
-            self._highest[subnet] = max(self._highest.get(subnet, 0), term_s)
-            self._context.cover_lease(term_s)
+            self._allow_for(subnet, term_s, -math.inf, now)
+        return terms
+
+    def note_joined(self, index: BlockIndex, now: float) -> None:
+        """Allow for the leases in a block of a member that this node has never met, whose lease time may differ."""
+        for lease in self._leases.in_block(index):
+            if lease.term_s and is_taken(lease.state) and self._leases.plan.is_dynamic(lease.address):
+                self._allow_for(self.subnet_of(lease.address), lease.term_s, -math.inf, now)
+
+    def lower_term(self, lease: Lease, term_s: int, now: float) -> None:
+        """Give a renewed binding a shorter term once its former one is out of use. Else a restart would revive that."""
+        if not 0 < term_s < lease.term_s or not self._leases.plan.is_dynamic(lease.address):
+            return
+        period = self._periods.get(self.subnet_of(lease.address), {}).get(lease.term_s)
+        has_run_out = period is not None and period.until + with_margin_s(lease.term_s) < now
+        if has_run_out and not any(peer.may_lease_longer for peer in self._peers.partners.values()):
+            lease.term_s, lease.held_until = term_s, 0.0
+
+    def _allow_for(self, subnet: int, term_s: int, since: float, now: float) -> None:
+        periods = self._periods.setdefault(subnet, {})
+        if (known := periods.get(term_s)) is not None and known.until + with_margin_s(term_s) > now:
+            since = min(since, known.since)
+        periods[term_s], self._changed_at = Period(since), now
+        self._context.cover_lease(term_s)
 
     def _default_s(self) -> int:
         """Return the default lease time. Other nodes keep the configured one if option 51 lowers it here."""
@@ -86,13 +151,15 @@ class FailoverTimes:
         plan, default_s = self._leases.plan, self._default_s()
         return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (HOME_SCOPE,))
 
-    def unknown_lease_s(self, index: BlockIndex) -> float:
-        """Return how long a full lease can last that a missing member has granted, under any configuration it has."""
-        plan, longest_s = self._leases.plan, self.longest_s(index)
-        for scope in plan.scopes_in(index):
-            longest_s = max(longest_s, self._highest.get(self._key_of(scope), 0))
-        return with_margin_s(longest_s)
+    def leases_end_at(self, index: BlockIndex, lost_at: float) -> float:
+        """Return when the last lease in a block ends that a server can have granted until ``lost_at``."""
+        ends_at = -math.inf if self._served_terms is self.terms else lost_at + with_margin_s(self.longest_s(index))
+        for scope in self._leases.plan.scopes_in(index) or (HOME_SCOPE,):
+            for term_s, period in self._periods.get(self._key_of(scope), {}).items():
+                if period.since <= lost_at:
+                    ends_at = max(ends_at, min(lost_at, period.until) + with_margin_s(term_s))
+        return ends_at
 
-    def lead_s(self, index: BlockIndex) -> float:
-        """Return how long a lease can last that no other replica set member has stored."""
-        return min(with_margin_s(self._context.config.lead_time_s), self.unknown_lease_s(index))
+    def short_leases_end_at(self, index: BlockIndex, lost_at: float) -> float:
+        """Like :meth:`leases_end_at`, for the leases that no other replica set member has stored."""
+        return min(lost_at + with_margin_s(self._context.config.lead_time_s), self.leases_end_at(index, lost_at))

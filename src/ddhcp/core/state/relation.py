@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ...dhcp import keys
+from ..ipv6.binding import Binding6
 from ..policy import Reservation
 from ..pool import FIRST_SLOT
 from .lease import ASSIGNED, LEASED, Lease
@@ -66,7 +67,12 @@ def is_listed(lease: Lease, reservation: Reservation) -> bool:
     """Return whether a reservation names the client of a lease."""
     if lease.address < FIRST_SLOT:
         return reservation.lists(lease.identity, lease.chaddr)
-    return lease.binding6.duid in reservation.duids or lease.binding6.mac in reservation.hardware_addresses
+    return is_listed6(lease.binding6, reservation)
+
+
+def is_listed6(binding: Binding6, reservation: Reservation) -> bool:
+    """Return whether a reservation names the client of a DHCPv6 binding."""
+    return binding.duid in reservation.duids or binding.mac in reservation.hardware_addresses
 
 
 def may_be_clone(lease: Lease, key: bytes, chaddr: bytes, reservation: Reservation) -> bool:

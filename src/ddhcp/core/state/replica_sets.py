@@ -180,6 +180,10 @@ class ReplicaSets:
         """Return whether a node that this node has never met is a member, or is down and its loss is not covered."""
         return any(self.is_unmet(node) for nodes in (self._by_peer, *self._uncovered.values()) for node in nodes)
 
+    def is_uncovered(self, node: NodeIdentity) -> bool:
+        """Return whether a node is down in a replica set, and this node may lack its replicated leases."""
+        return any(node in nodes for nodes in self._uncovered.values())
+
     def is_unmet(self, node: NodeIdentity) -> bool:
         """Return whether this node knows another only as a member of its replica sets."""
         peer = self._peers.get(node)

@@ -1,4 +1,4 @@
-"""What the status says about the shared configuration. An idle server needs this, but not the commands that edit."""
+"""What the status says about the shared configuration. Loads none of the code that edits it."""
 
 from __future__ import annotations
 

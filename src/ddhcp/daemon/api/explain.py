@@ -111,7 +111,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     reserved = inspect.is_reserved(address)
     known = lease or _running(inspect.record(address))
     because = []
-    host, withheld = node.config.policy.hosts.by_address.get(address), why_withheld(inspect, address, now)
+    host = node.config.policy.hosts.by_address.get(address)
+    withheld = why_withheld(inspect, address, now, is_reserved=host is not None)
     if host is not None:
         who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
@@ -121,10 +122,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
         because += _describe_lease_and_location(known, inspect, now)
-    elif allocator := inspect.missing_allocator(address):
-        because.append(
-            f"The address has no lease here, but {node_text(inspect, allocator)} may have leased it unheard."
-        )
+    elif missing := [node_text(inspect, each) for each in inspect.waits.missing_holders(address, now)]:
+        because.append(f"The address has no lease here, but {missing[0]} may have leased it unheard.")
     elif withheld or (block is None and (host is not None or inspect.believes_clients(now))):
         because.append("The address has no lease here.")
     elif block is None:

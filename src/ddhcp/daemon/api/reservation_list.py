@@ -180,7 +180,7 @@ class ReservationList:
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
-        if withheld := why_withheld(node.inspect, host.address, now):
+        if withheld := why_withheld(node.inspect, host.address, now, is_reserved=True):
             return [f"{who} reserves {dotted(host.address)} for it. That address is withheld.", *withheld]
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]

@@ -17,7 +17,7 @@ from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, wait_s
 from .rows import mac_text
 from .subnets import networks_of, room_of
-from .waits import END_WAIT, can_be_ended
+from .waits import END_WAIT, can_be_ended, time_left
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -49,7 +49,7 @@ def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6
     view = node.service.view(now, ipv6=ipv6)
     if (found := view.unanswered) is not None:
         what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
-        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy)
+        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy, now)
         yield finding(
             "clients-unanswered",
             f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -62,7 +62,9 @@ def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6
         yield _contested(node, view.contested)
 
 
-def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView) -> tuple[str, bool]:
+def _silence(
+    node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, now: float
+) -> tuple[str, bool]:
     """Return why clients get no reply, with the cure, and whether the node is failing."""
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
@@ -71,11 +73,11 @@ def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: Red
         cause = f"no address is free in {listed(full)}. Enlarge the range or shorten the leases"
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
-        cause = _unusable(sum(each.free for each in rooms), redundancy)
+        cause = _unusable(node, sum(each.free for each in rooms), redundancy, now)
     return cause, is_failing
 
 
-def _unusable(free: int, redundancy: RedundancyView) -> str:
+def _unusable(node: Node, free: int, redundancy: RedundancyView, now: float) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
     addresses = counted(free, "free address", "free addresses")
     cause = f"this server cannot lease any of the {addresses}"
@@ -91,6 +93,11 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
     if left_s := wait_s(redundancy):
         cure = f"`ddhcpctl status` says when `{END_WAIT}` is safe" if can_be_ended(redundancy) else "Only waiting helps"
         return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}"
+    if waits := node.inspect.waits.of_partners(now):
+        names = [label(peer) for peer in redundancy.peers if peer.address in waits]
+        return (
+            f"{cause}, as a wait runs on {listed(names)} {time_left(max(waits.values()))}. See `ddhcpctl status` there"
+        )
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
         "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"

@@ -65,8 +65,8 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> repli
     """Execute ``end-wait``."""
     view = node.inspect.redundancy(now)
     feed(EndWaits())
-    others = [label(peer) for peer in view.peers if peer.is_partner and peer.state == "up"]
-    return {"ended_s": math.ceil(wait_s(view)), "others": others if any(x.is_shared for x in view.waits) else []}
+    others = [label(peer) for peer in view.peers if any(peer.address in wait.others for wait in view.waits)]
+    return {"ended_s": math.ceil(wait_s(view)), "others": others}
 
 
 def _silent(peer: ReplicaPeerView) -> ReplicaPeerView:

@@ -27,8 +27,13 @@ SUBJECTS = {
 }
 
 
+def time_left(ends_s: float) -> str:
+    """Say for how long a wait lasts."""
+    return "without an end" if is_endless(ends_s) else f"for another {duration(math.ceil(ends_s))}"
+
+
 def _time(wait: WaitView) -> str:
-    return "without an end" if is_endless(wait.ends_s) else f"for another {duration(math.ceil(wait.ends_s))}"
+    return time_left(wait.ends_s)
 
 
 def describe_waits(waits: list[WaitView]) -> str:
@@ -38,18 +43,24 @@ def describe_waits(waits: list[WaitView]) -> str:
     subnets = {time: [x for x in sorted(times) if times[x] == time] for time in dict.fromkeys(map(_time, waits))}
     spans = [f"{time} in {listed(names)}" for time, names in subnets.items() if names] or [_time(waits[0])]
     text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
-    where = " on every running server" if waits[0].is_shared else ""
+    where = " on every running server" if waits[0].others else ""
     return f"{text} If {reason.needless_if}, `{END_WAIT}`{where} frees them now." if reason.needless_if else text
 
 
-def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
+def why_withheld(inspect: Inspection, address: Address, now: float, *, is_reserved: bool) -> list[str]:
     """Say why and until when no client gets an address; empty if nothing withholds it."""
-    wait = inspect.wait_for(address, now)
-    because = [] if wait is None else [describe_waits([wait])]
-    if missing := [node_text(inspect, node) for node in inspect.missing_for_reservation(address, now)]:
+    waits = inspect.waits
+    because = [] if (wait := waits.at(address, now)) is None else [describe_waits([wait])]
+    because += [
+        f"Server {node_text(inspect, node)} decides about this address, and withholds some in its subnet "
+        f"{time_left(ends_s)}. `ddhcpctl explain` on that server says whether this is one of them."
+        for node, ends_s in waits.of_deciders(address, now).items()
+    ]
+    missing = [x for x in waits.missing_holders(address, now) if not waits.is_down(x)] if is_reserved else []
+    if missing:
         because.append(
-            f"Server {missing[0]} is missing, and may not know the reservation. The host gets its reserved address "
-            "when that server is back, or after `ddhcpctl peer-down` and the wait that follows."
+            f"Server {node_text(inspect, missing[0])} is missing, and may not know the reservation. The host gets its "
+            "reserved address when that server is back, or after `ddhcpctl peer-down` and the wait that follows."
         )
     return because
 

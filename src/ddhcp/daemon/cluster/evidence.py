@@ -64,6 +64,10 @@ def _dated(report: Report, at: float) -> Dated:
     return Dated(report, at, {each.network: each for each in report.subnets})
 
 
+def _waits_end_at(dated: Dated) -> dict[str, float]:
+    return {x.network: dated.at + x.withheld_ms / 1000 for x in dated.report.subnets if x.withheld_ms}
+
+
 class Evidence:
     """Both sides of the exchange. ``reports``: those of the last round by node, this node's under ``NO_PEER``.
 
@@ -121,6 +125,7 @@ class Evidence:
                 self.reports = reports
                 for peer in found:
                     remember(self.latest, peer, reports[peer], MAX_SERVERS)
+                self._node.inspect.waits.note_told({peer: _waits_end_at(reports[peer]) for peer in found})
             for identity, absentee in self.absentees().items():
                 self._node.inspect.introduce(identity, absentee.name)
             if any(x.unready_age < 1000 * SETTLE_S for each in reports.values() for x in each.report.subnets):
@@ -215,7 +220,11 @@ class Evidence:
         reach = self._node.subnets.reach
         unready = reach.unready([x for x in served.values() if x.is_served], now) if reach.has_partners else ()
         self._unready_since = {network: self._unready_since.get(network, now) for network in unready}
-        subnets = [self._subnet_report(subnet, self._served_since[key], now) for key, subnet in served.items()]
+        ends_at = self._node.inspect.waits.ends_by_subnet(now)
+        subnets = [
+            self._subnet_report(subnet, self._served_since[key], ends_at.get(subnet.network, now), now)
+            for key, subnet in served.items()
+        ]
         absentees = [
             Absentee(x.address.hex(), x.name, self._node.inspect.client_address(x.address))
             for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
@@ -223,7 +232,7 @@ class Evidence:
         ]
         return Report([*self.addresses(), *filter(None, [reach.duid()])], subnets, absentees, self.dashboard())
 
-    def _subnet_report(self, subnet: SubnetReach, since: float, now: float) -> SubnetReport:
+    def _subnet_report(self, subnet: SubnetReach, since: float, waits_end_at: float, now: float) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]
         tried = [self._tried[link] for name in subnet.links if (link := Link(name, subnet.is_ipv6)) in self._tried]
         return SubnetReport(
@@ -232,7 +241,7 @@ class Evidence:
             age(max((each.informed_at for each in subnet.links.values()), default=-math.inf), now),
             age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
             age(self._unready_since.get(subnet.network, -math.inf), now),
-            not self._with_router.isdisjoint(subnet.links),
+            not self._with_router.isdisjoint(subnet.links), age(now, waits_end_at),
         )  # fmt: skip
 
     def _run_trial(self, now: float) -> Deferred[Trial]:

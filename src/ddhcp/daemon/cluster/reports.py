@@ -37,7 +37,7 @@ class SubnetReport(NamedTuple):
 
     ``informed_age``: of its last reply to a trial request on the link. ``trial_age``: of its own last trial request
     there, which got the ``answers``. ``unready_age``: since when it could not serve there alone; ``NEVER`` if it can.
-    ``hears_router``: in that trial, a router answered on the link.
+    ``hears_router``: in that trial, a router answered on the link. ``withheld_ms``: until its last wait there ends.
     """
 
     network: str
@@ -49,6 +49,7 @@ class SubnetReport(NamedTuple):
     answers: list[Answer]
     unready_age: int
     hears_router: bool
+    withheld_ms: int = 0
 
 
 class Absentee(NamedTuple):

@@ -16,8 +16,10 @@ from ....core.ipv6.binding import Binding6
 from ....core.ipv6.holder import MAC_SIZE
 from ....core.ipv6.prefix import BITS, Prefix
 from ....core.policy import Reservation
+from ....core.records import StoredLease
 from ....core.state.blocks import BlockState
 from ....core.state.decision_log import Decision
+from ....core.state.relation import is_listed6
 from ....primitives.identifiers import Address
 from ..arguments import Answer, RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
@@ -68,17 +70,14 @@ class Explainer:
             because.append("An operator has excluded it from leasing (ddhcpctl reserve).")
         elif node.inspect.is_reserved(slot):
             because.append("It is this server's address, or overlaps a prefix of another length: it is not leased.")
-        lease = node.inspect.record(slot)
-        holder = self._slots.binding(lease) if lease is not None else None
-        if holder is None or holder.text != str(leased):  # two addresses may share a slot
-            lease = holder = None
+        lease, holder = self._record(slot, leased)
         if lease is not None and holder is not None and lease is self._slots.registration(slot):
             left = duration(max(0.0, lease.expires_at - now))
             because.append(f"DUID {holder.duid.hex(':')} has made this address itself, and registered it for {left}.")
             return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
-        because += why_withheld(node.inspect, slot, now)
+        because += why_withheld(node.inspect, slot, now, is_reserved=bool(hosts))
         because += self._management(slot, now, is_bound=lease is not None)
         decisions = [
             self._row(client, decision, now)
@@ -87,16 +86,21 @@ class Explainer:
         ]
         return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": decisions, "because": because}
 
+    def _record(self, slot: Address, leased: Prefix) -> tuple[StoredLease, Binding6] | tuple[None, None]:
+        """Return the record of an address or prefix. Two addresses may share a slot."""
+        lease = self._node.inspect.record(slot)
+        holder = self._slots.binding(lease) if lease is not None else None
+        return (None, None) if lease is None or holder is None or holder.text != str(leased) else (lease, holder)
+
     def _obstacles(self, host: Reservation, reserved: Prefix, now: float) -> list[str]:
         """Say what keeps a host from its reserved address or prefix."""
         inspect, found = self._node.inspect, self._slots.find(reserved)
         if found is None:
             return []
-        if withheld := why_withheld(inspect, found[0], now):
+        if withheld := why_withheld(inspect, found[0], now, is_reserved=True):
             return [f"{reserved} is withheld.", *withheld]
-        lease = inspect.record(found[0])
-        holder = self._slots.binding(lease) if lease is not None and lease.state == "leased" else None
-        if lease is None or holder is None or holder.duid in host.duids or holder.mac in host.hardware_addresses:
+        lease, holder = self._record(*found)
+        if lease is None or holder is None or lease.state != "leased" or is_listed6(holder, host):
             return []
         return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now)
 

@@ -1,0 +1,195 @@
+"""A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
+
+from dataclasses import replace
+
+import pytest
+from test_newcomers import NEW, after_service_alone, perform, reserve, shown_as_withheld
+
+from ddhcp.core import events as e
+from ddhcp.core.pool import Pool
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
+
+ADDRESSES = set(range(0x0A000081, 0x0A0000FF))
+LEAD_S = 600
+
+
+def lan_with_leases(servers=2, **settings):
+    lan = VirtualLan(servers, pool=Pool(0x0A000080, 25, 8), **settings)
+    lan.arrive(4)
+    return lan
+
+
+def after_a_crash(survivor):
+    lan = lan_with_leases()
+    lan.kill(1 - survivor)
+    return lan
+
+
+def after_a_stop_and_a_crash(survivor, **settings):
+    lan = lan_with_leases(**settings)
+    lan.stop(survivor)
+    lan.kill(1 - survivor)
+    lan.start(survivor)
+    lan.run_for(120)
+    return lan
+
+
+def announced_ends(lan):
+    """Return when each free address is usable, by the last wait that any running server shows for it."""
+    shown = [shown_as_withheld(lan, server) for server in lan.running()]
+    free = ADDRESSES.difference(lan.held.values())
+    return {x: lan.now + max((waits[x].ends_s for waits in shown if x in waits), default=0) for x in free}
+
+
+def last_wait_s(lan, server):
+    return max((wait.ends_s for wait in lan.nodes[server].inspect.redundancy(lan.now).waits), default=0)
+
+
+def set_lease_time(lan, seconds, servers=None):
+    for number in lan.running() if servers is None else servers:
+        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, lease_time_s=seconds)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("past", "steps"),
+    [
+        (after_a_crash, "retire join kill survivor-down"),
+        (after_a_crash, "join kill survivor-down old-down"),
+        (after_a_stop_and_a_crash, "retire join"),
+        (after_a_stop_and_a_crash, "retire join kill survivor-down"),
+        (after_a_stop_and_a_crash, "retire join stop survivor-retired"),
+    ],
+)
+def test_new_clients_get_each_address_at_the_announced_time(past, steps):
+    lan = past(0)
+    perform(lan, 0, steps)
+    ends_at, leased_at = announced_ends(lan), {}
+    for at in sorted({round(x) for x in ends_at.values()}):
+        for instant in (at - 20, at + 10):
+            lan.run_until(max(lan.now, instant))
+            while clients := lan.arrive(1):
+                leased_at.setdefault(lan.held[clients[0]], lan.now)
+    assert leased_at.keys() >= ends_at.keys()
+    assert all(-5 < leased_at[x] - at < 60 for x, at in ends_at.items())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_host_that_the_lost_survivor_knew_gets_its_address_at_the_announced_time(survivor):
+    lan = after_a_stop_and_a_crash(survivor)
+    perform(lan, survivor, "retire join")
+    hosts = reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::12])
+    perform(lan, survivor, "wait kill survivor-down")
+    ends_at = announced_ends(lan)
+    (at,) = {round(ends_at[address]) for address in hosts.values()}
+    assert at < max(ends_at.values()) - 600
+    lan.run_until(at - 10)
+    assert announced_ends(lan)[hosts[900]] == pytest.approx(at, abs=1)
+    lan.run_until(at + 1)
+    for host, address in hosts.items():
+        assert lan.boot(host) or lan.boot(host)
+        assert lan.held[host] == address
+
+
+def test_a_server_with_a_new_disk_shows_its_wait_for_the_unclaimed_blocks():
+    lan = lan_with_leases()
+    disk = lan.disks[0] = type(lan.disks[0])()
+    lan.restart(0, disk)
+    lan.run_for(30)
+    lan.kill(1)
+    assert lan.arrive(1) == []
+    ends_at = announced_ends(lan)
+    lan.run_for(LEAD_S)
+    leased = [lan.held[client] for client in lan.arrive(RANGE_SIZE)]
+    assert len(leased) > 24
+    assert all(ends_at[address] > lan.now - LEAD_S / 2 for address in leased)
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_the_default_lease_time_of_a_joining_server_lengthens_no_wait(survivor):
+    lan = after_a_stop_and_a_crash(survivor, lease_time_s=180)
+    perform(lan, survivor, "retire join")
+    assert 0 < last_wait_s(lan, NEW) == pytest.approx(last_wait_s(lan, survivor), abs=5)
+
+
+def after_two_losses(lan):
+    lan.stopped.add(1)
+    lan.kill(2)
+    for number in (1, 2):
+        lan.declare_down(number, at=0)
+    return lan
+
+
+def beside_a_replacement(steps):
+    lan = after_service_alone(0)
+    perform(lan, 0, steps)
+    lan.run_for(60)
+    return lan
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        lambda: after_two_losses(lan_with_leases(3, replicas=2)),
+        lambda: beside_a_replacement("retire join"),
+        lambda: beside_a_replacement("retire join kill survivor-down"),
+    ],
+    ids=["two-losses", "replacement", "replacement-alone"],
+)
+def test_raising_the_lease_time_lengthens_no_running_wait(history):
+    lan = history()
+    before = announced_ends(lan)
+    assert max(before.values()) > lan.now + 0.9 * LEASE_S
+    set_lease_time(lan, 10 * LEASE_S)
+    assert announced_ends(lan) == pytest.approx(before, abs=1)
+
+
+def test_a_raise_counts_if_the_lost_servers_had_it_first():
+    lan = lan_with_leases(3, replicas=2)
+    set_lease_time(lan, 3 * LEASE_S, servers=[1, 2])
+    lan.run_for(120)
+    after_two_losses(lan)
+    set_lease_time(lan, 3 * LEASE_S)
+    assert last_wait_s(lan, 0) > 2.9 * LEASE_S
+
+
+@pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, LEASE_S / 2), (LEASE_S, 900)])
+def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_s):
+    lan = lan_with_leases(3, replicas=2)
+    set_lease_time(lan, 900)
+    lan.run_for(later_s)
+    assert last_wait_s(after_two_losses(lan), 0) == pytest.approx(wait_s, abs=200)
+
+
+def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
+    lan = lan_with_leases(3, replicas=2)
+    set_lease_time(lan, 900, servers=[0])
+    lan.run_for(LEASE_S)
+    assert last_wait_s(after_two_losses(lan), 0) > LEASE_S
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize(("later_s", "wait_s"), [(LEASE_S / 2, LEASE_S), (1.3 * LEASE_S, 900)])
+def test_after_a_power_cut_a_lowered_lease_time_counts_if_the_longer_leases_had_run_out(survivor, later_s, wait_s):
+    lan = lan_with_leases()
+    staying = lan.arrive(2)
+    set_lease_time(lan, 900)
+    assert lan.keep_renewing(staying, later_s, at=0) == {900}
+    lan.stopped.add(0)
+    lan.kill(1)
+    lan.run_for(LEAD_S)
+    lan.start(survivor)
+    lan.declare_down(1 - survivor, at=survivor)
+    assert last_wait_s(lan, survivor) == pytest.approx(wait_s, rel=0.03)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined(survivor):
+    lan = after_service_alone(survivor)
+    set_lease_time(lan, 900)
+    perform(lan, survivor, "retire join kill survivor-down wait wait")
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
