@@ -6,6 +6,7 @@ import pytest
 from test_newcomers import NEW, after_service_alone, perform, reserve, shown_as_withheld
 
 from ddhcp.core import events as e
+from ddhcp.core.policy import Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
 
@@ -14,7 +15,7 @@ LEAD_S = 600
 
 
 def lan_with_leases(servers=2, **settings):
-    lan = VirtualLan(servers, pool=Pool(0x0A000080, 25, 8), **settings)
+    lan = VirtualLan(servers, **{"pool": Pool(0x0A000080, 25, 8), **settings})
     lan.arrive(4)
     return lan
 
@@ -143,6 +144,14 @@ def test_raising_the_lease_time_lengthens_no_running_wait(history):
     assert max(before.values()) > lan.now + 0.9 * LEASE_S
     set_lease_time(lan, 10 * LEASE_S)
     assert announced_ends(lan) == pytest.approx(before, abs=1)
+
+
+def test_a_subnet_with_short_leases_shortens_no_wait_of_the_home_prefix_around_it():
+    guests = Subnet(Network(0x0A000000, 28), profile=Profile(lease_time_s=900))
+    lan = after_a_stop_and_a_crash(0, pool=Pool(0x0A000000, 24, 8), policy=Policy(subnets=(guests,)))
+    lan.declare_down(1, at=0)
+    waits = lan.nodes[0].inspect.redundancy(lan.now).waits
+    assert max(wait.ends_s for wait in waits if "10.0.0.0/24" in wait.subnets) > LEASE_S
 
 
 def test_a_raise_counts_if_the_lost_servers_had_it_first():

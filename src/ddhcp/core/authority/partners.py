@@ -161,13 +161,13 @@ class Partners(Component):
 
     def agreed_at(self, now: float) -> float:
         """Return until when no other server had a longer lease time than this node. Only partners tell that."""
-        if not self._context.has_partner or math.inf in self._replica_sets.unmet_members().values():
-            return -math.inf
-        at = now
+        at = now if self._context.has_partner else -math.inf
         for peer in self._peers:
+            if at == -math.inf:  # as in a mesh
+                return at
             if (peer.is_ddhcp or peer.partner_address) and (peer.has_disagreed or not peer.is_down):
                 at = min(at, peer.agreed_at)
-        return at
+        return -math.inf if math.inf in self._replica_sets.unmet_members().values() else at
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""

@@ -197,11 +197,9 @@ class Waits(Component):
     def for_claimant(self, node: NodeIdentity, index: BlockIndex) -> Wait:
         """Return the wait for a block that a missing server may have claimed, whether or not this node has met it."""
         peer = self._peers.get(node)
-        return (
-            self.for_unmet_share(index)
-            if peer is None or self._replica_sets.is_unmet(node)
-            else self.for_share(peer, index)
-        )
+        if peer is None or self._replica_sets.is_unmet(node):
+            return self.for_unmet_share(index)
+        return self.for_share(peer, index)
 
     def awaits_partner(self) -> bool:
         """Return whether a partner that is not down has yet to tell what it did in this node's absence."""

@@ -88,8 +88,9 @@ class WaitInspection(Component):
     # --- the waits of partners --------------------------------------------------------------------
 
     def ends_by_subnet(self, now: float) -> dict[str, float]:
-        """Return when the last wait in each subnet ends, for the partners. Cheap unless a partner is down."""
-        views = self.all(now) if any(peer.is_down for peer in self._peers.partners.values()) else ()
+        """Return when the last wait in each subnet ends, for the partners. Cheap unless a third one is down."""
+        is_needed = self._running_partners() and any(peer.is_down for peer in self._peers.partners.values())
+        views = self.all(now) if is_needed else ()
         return {subnet: now + view.ends_s for view in reversed(views) for subnet in view.subnets}
 
     def note_told(self, told: dict[NodeIdentity, dict[str, float]]) -> None:

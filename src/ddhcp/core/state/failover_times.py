@@ -63,7 +63,9 @@ class FailoverTimes:
     def follow_configuration(self) -> None:
         """Note the lease times after a change of the subnets, classes, reservations or options."""
         plan, default_s = self._leases.plan, self._default_s()
-        terms = {self._key_of(scope): plan.longest_lease_s(scope, default_s) for scope in plan.scope_numbers}
+        # A subnet may begin where the home prefix does. Of those with addresses, the longest term comes last.
+        found = sorted((plan.size_of(x) > 0, plan.longest_lease_s(x, default_s), x) for x in plan.scope_numbers)
+        terms = {self._key_of(scope): term_s for _, term_s, scope in found}
         if terms != self.terms:
             self.terms = terms
             self._context.cover_lease(max(terms.values(), default=0))

@@ -20,7 +20,7 @@ from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from .health import listed
 from .rows import address_text, block_row, holder_text, mac_text, node_text
-from .waits import why_withheld
+from .waits import why_reserved_is_withheld, why_withheld
 
 LeaseRow = Callable[[StoredLease], Mapping[str, object]]
 
@@ -112,7 +112,10 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     known = lease or _running(inspect.record(address))
     because = []
     host = node.config.policy.hosts.by_address.get(address)
-    withheld = why_withheld(inspect, address, now, is_reserved=host is not None)
+    if host is None:
+        withheld = why_withheld(inspect, address, now)
+    else:
+        withheld = why_reserved_is_withheld(inspect, address, "The address", now)
     if host is not None:
         who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")

@@ -29,7 +29,7 @@ from ..shared_config.records import IPV6
 from .arguments import Answer, RequestError
 from .edit_rules import as_reserved
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
-from .waits import why_withheld
+from .waits import why_reserved_is_withheld
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -180,8 +180,8 @@ class ReservationList:
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
-        if withheld := why_withheld(node.inspect, host.address, now, is_reserved=True):
-            return [f"{who} reserves {dotted(host.address)} for it. That address is withheld.", *withheld]
+        if withheld := why_reserved_is_withheld(node.inspect, host.address, "That address", now):
+            return [f"{who} reserves {dotted(host.address)} for it.", *withheld]
         why = self._why_not(chaddr, host.address, now)
         return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
 

@@ -47,22 +47,25 @@ def describe_waits(waits: list[WaitView]) -> str:
     return f"{text} If {reason.needless_if}, `{END_WAIT}`{where} frees them now." if reason.needless_if else text
 
 
-def why_withheld(inspect: Inspection, address: Address, now: float, *, is_reserved: bool) -> list[str]:
+def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
     """Say why and until when no client gets an address; empty if nothing withholds it."""
-    waits = inspect.waits
-    because = [] if (wait := waits.at(address, now)) is None else [describe_waits([wait])]
-    because += [
+    wait = inspect.waits.at(address, now)
+    return ([] if wait is None else [describe_waits([wait])]) + [
         f"Server {node_text(inspect, node)} decides about this address, and withholds some in its subnet "
         f"{time_left(ends_s)}. `ddhcpctl explain` on that server says whether this is one of them."
-        for node, ends_s in waits.of_deciders(address, now).items()
+        for node, ends_s in inspect.waits.of_deciders(address, now).items()
     ]
-    missing = [x for x in waits.missing_holders(address, now) if not waits.is_down(x)] if is_reserved else []
-    if missing:
+
+
+def why_reserved_is_withheld(inspect: Inspection, address: Address, text: str, now: float) -> list[str]:
+    """Like :func:`why_withheld`, for the host of a reserved address or prefix. ``text`` names that."""
+    waits, because = inspect.waits, why_withheld(inspect, address, now)
+    if missing := [x for x in waits.missing_holders(address, now) if not waits.is_down(x)]:
         because.append(
             f"Server {node_text(inspect, missing[0])} is missing, and may not know the reservation. The host gets its "
             "reserved address when that server is back, or after `ddhcpctl peer-down` and the wait that follows."
         )
-    return because
+    return [f"{text} {'may be' if waits.of_deciders(address, now) else 'is'} withheld.", *because] if because else []
 
 
 def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:

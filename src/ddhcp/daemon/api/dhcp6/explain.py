@@ -25,7 +25,7 @@ from ..arguments import Answer, RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
 from ..health import listed
 from ..rows import mac_text, node_text
-from ..waits import why_withheld
+from ..waits import why_reserved_is_withheld, why_withheld
 
 Row = dict[str, Any]
 
@@ -77,7 +77,10 @@ class Explainer:
             return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
-        because += why_withheld(node.inspect, slot, now, is_reserved=bool(hosts))
+        if hosts:
+            because += why_reserved_is_withheld(node.inspect, slot, str(leased), now)
+        else:
+            because += why_withheld(node.inspect, slot, now)
         because += self._management(slot, now, is_bound=lease is not None)
         decisions = [
             self._row(client, decision, now)
@@ -97,8 +100,8 @@ class Explainer:
         inspect, found = self._node.inspect, self._slots.find(reserved)
         if found is None:
             return []
-        if withheld := why_withheld(inspect, found[0], now, is_reserved=True):
-            return [f"{reserved} is withheld.", *withheld]
+        if withheld := why_reserved_is_withheld(inspect, found[0], str(reserved), now):
+            return withheld
         lease, holder = self._record(*found)
         if lease is None or holder is None or lease.state != "leased" or is_listed6(holder, host):
             return []
