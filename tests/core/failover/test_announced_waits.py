@@ -122,6 +122,40 @@ def after_two_losses(lan):
     return lan
 
 
+def after_leases_beyond_a_cut(survivor):
+    """Return a LAN on which two of three servers have claimed blocks and leased in full without the third, and died."""
+    lan = lan_with_leases(3)
+    lost = [number for number in range(3) if number != survivor]
+    lan.cut, lan.is_lan_split = lambda sender, receiver: survivor in (sender, receiver), True
+    lan.run_for(90)
+    assert lan.renew(lan.arrive(60, at=lost[0]), at=lost[0]) == {LEASE_S}
+    lan.stopped.update(lost)
+    lan.partition(False)
+    lan.run_for(80)
+    return lan, lost
+
+
+@pytest.mark.parametrize("survivor", [0, 1, 2])
+def test_a_server_that_was_cut_off_from_both_partners_waits_a_lease_time_for_their_shares(survivor):
+    lan, lost = after_leases_beyond_a_cut(survivor)
+    for number in lost:
+        lan.declare_down(number, at=survivor)
+    lan.run_for(LEAD_S + 60)
+    assert lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1, 2])
+def test_that_wait_is_a_lead_time_once_the_second_copy_is_back(survivor):
+    lan, lost = after_leases_beyond_a_cut(survivor)
+    lan.declare_down(lost[0], at=survivor)
+    lan.start(lost[1])
+    lan.run_for(LEAD_S + 60)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 64
+    assert lan.duplicates == []
+
+
 def beside_a_replacement(steps):
     lan = after_service_alone(0)
     perform(lan, 0, steps)

@@ -290,6 +290,12 @@ class Partners(Component):
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
         peer.protected_until, peer.served_until, peer.is_unconfirmed = -math.inf, math.inf, is_unconfirmed
         self._set_takeover_rank(peer, TOGETHER if has_own_grants else min(peer.takeover_rank, WITH_NEW_LEASES))
+        for lost in self._peers.partners.values():  # this peer may be the second copy that was missing
+            short_until = lost.served_until + with_margin_s(self._context.config.lead_time_s)
+            is_too_long = lost.is_down and max(short_until, lost.protected_until) < lost.gone_at
+            if is_too_long and self._are_unknown_leases_short(lost):
+                lost.gone_at = max(short_until, lost.protected_until)
+                self._context.internal_events.append(PeerChanged(lost))
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
         """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
@@ -360,9 +366,7 @@ class Partners(Component):
     def declare_down(self, peer: Peer, off_since: float, now: float) -> None:
         """Count a peer as down until its next message, and work out when its last unknown lease ends."""
         config, longest_s = self._context.config, self._context.longest_term_s
-        # A partner's replicas are partners. Unless all of them can be missing, the leases that none knows are short.
-        missing = sum(other.is_unreachable for other in self._peers.partners.values() if other is not peer)
-        is_short = bool(peer.partner_address) and missing < config.replicas
+        is_short = self._are_unknown_leases_short(peer)
         peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
         if peer.partner_address:
             peer.served_until = now
@@ -371,6 +375,16 @@ class Partners(Component):
             peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
             peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
+
+    def _are_unknown_leases_short(self, peer: Peer) -> bool:
+        """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
+        others = [other for other in self._peers.partners.values() if other is not peer]
+        missing = [other for other in others if other.is_unreachable]
+        if not peer.partner_address or len(missing) >= self._context.config.replicas:
+            return False
+        # Rule 6. This node is cut off; two partners claim a block and grant full leases there; both are lost.
+        heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
+        return len(missing) < len(others) or all(x.is_down and x.served_until < heard_at for x in missing)
 
     def restore_known_terms(self, leases: Iterable[StoredLease], now: float) -> None:
         """Infer which lease time the partners know: no stored lease is longer than that."""
