@@ -52,8 +52,7 @@ PROGRESS_STEPS = 20
 # use. -O1 suffices: -O2 with LTO saves only 2 % of the daemon's CPU time, and takes half as long again to compile.
 C_FLAGS = ["-fvisibility=hidden", "-fno-plt", "-w"]
 LINK_FLAGS = ["-s"]
-# The headers with which mypyc's modules begin, and its loaders of modules.
-PRECOMPILED = {"__native_ddhcp.h": ["__native_internal_ddhcp.h"], "Python.h": []}
+PRECOMPILED = ["__native_ddhcp.h", "__native_internal_ddhcp.h"]  # with which each of mypyc's modules begins
 
 
 def compiled_paths() -> list[str]:
@@ -161,17 +160,14 @@ class MypycBuild(build_ext):
 
     def _precompile_headers(self, like: Extension) -> None:
         """Parse the large headers once. GCC takes NAME.gch for a file's first header; other compilers ignore it."""
-        targets = {first: Path(self.build_temp, f"{first}.gch") for first in PRECOMPILED}
-        for target in targets.values():
-            target.unlink(missing_ok=True)
-        for first, others in PRECOMPILED.items():
-            source = Path(self.build_temp, "precompiled.c")
-            source.write_text("".join(f'#include "{header}"\n' for header in (first, *others)))
-            (made,) = self.compiler.compile(
-                [str(source)], output_dir=self.build_temp, include_dirs=like.include_dirs,
-                extra_preargs=["-x", "c-header"], extra_postargs=like.extra_compile_args,
-            )  # fmt: skip
-            os.replace(made, targets[first])
+        source, target = Path(self.build_temp, "precompiled.c"), Path(self.build_temp, f"{PRECOMPILED[0]}.gch")
+        target.unlink(missing_ok=True)
+        source.write_text("".join(f'#include "{header}"\n' for header in PRECOMPILED))
+        (made,) = self.compiler.compile(
+            [str(source)], output_dir=self.build_temp, include_dirs=like.include_dirs,
+            extra_preargs=["-x", "c-header"], extra_postargs=like.extra_compile_args,
+        )  # fmt: skip
+        os.replace(made, target)
 
     def build_extensions(self) -> None:
         self.parallel = len(os.sched_getaffinity(0))
