@@ -11,6 +11,10 @@
 #define RETURNS 0 /* 1: the old server starts again during the wait, and only the survivor hears it */
 #endif
 
+#ifndef RESERVED
+#define RESERVED 0 /* 1: the address was reserved for client 1, until the operator removed that reservation */
+#endif
+
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define UNMET_KEEPS_SHARE 1        /* the newcomer claims nothing unasked until the old server is declared down */
 #define UNMET_WAITS_LEAD 2         /* nor for a lead time after that */
@@ -27,8 +31,9 @@
 #define NEWCOMER_ASKS 13           /* for a lease time after the loss, it still asks a survivor that it can reach */
 #define COVER_WAITS_LONGEST 14     /* a wait covers the loss only after the longest lease time of all subnets */
 #define KEEPS_LOSS_ON_RECORD 15    /* until it has covered the loss, the newcomer releases no block that lists it */
+#define FORMER_HOST_IS_BOUND 16    /* the host of a removed reservation counts as the holder of an ended binding */
 /* An assumption, which can be left out in the same way. */
-#define DECLARED_STAYS_OFF 16      /* the old server does not run unheard after it was declared down */
+#define DECLARED_STAYS_OFF 17      /* the old server does not run unheard after it was declared down */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
 #endif
@@ -83,6 +88,7 @@ byte holder, holder_remaining;
     && (newcomer.is_old_down || !RULE(UNMET_KEEPS_SHARE)) \
     && (!newcomer.is_old_down || NEEDS(UNMET_WAITS_LEAD, newcomer.down_for >= LEAD) \
         && NEEDS(UNCOVERED_WAITS_LEASE, is_covered || newcomer.down_for >= lease_time)))
+#define is_free(server) (!server.knows_binding && NEEDS(FORMER_HOST_IS_BOUND, !RESERVED || server.down_for >= LEASE))
 #define has_full_copy (is_survivor_down -> !RULE(TWO_LOSSES) : NEEDS(UNVOUCHED_WAITS_LEASE, is_vouched_for))
 #define has_outwaited_losses (NEEDS(COVER_NEEDS_LEASE_TIME, is_configured) && newcomer.down_for >= cover_time \
     && (!is_survivor_down || survivor_down_for >= cover_time))
@@ -118,7 +124,7 @@ end:
     do
     :: STEP old_runs ->
         printf("the old server leases the address unheard\n");
-        grant(1, (old_may_serve_alone -> LEASE : LEAD)) END
+        grant(1, (old_may_serve_alone || RESERVED -> LEASE : LEAD)) END
     :: STEP old_runs && survivor.runs && !survivor.is_old_down ->
         printf("the old server leases the address, and synchronises with the survivor\n");
         survivor.knows_binding = 1;
@@ -162,7 +168,7 @@ end:
     :: STEP survivor.runs && !is_confirmed && survivor_has_waited ->
         printf("the survivor has outwaited its absence\n");
         is_confirmed = 1 END
-    :: STEP survivor.runs && survivor_has_waited && !survivor.knows_binding ->
+    :: STEP survivor.runs && survivor_has_waited && is_free(survivor) ->
         printf("the survivor leases the address\n");
         grant(2, LEASE) END
     od
@@ -200,10 +206,10 @@ end:
             NEEDS(KEEPS_LOSS_ON_RECORD, is_covered) && !has_returned ->
         printf("the newcomer releases its blocks in the other subnet, forgets the loss, and claims this block\n");
         owns_block = 1 END
-    :: STEP is_configured && owns_block && !newcomer.knows_binding ->
+    :: STEP is_configured && owns_block && is_free(newcomer) ->
         printf("the newcomer leases the address\n");
         grant(2, LEASE) END
-    :: STEP !has_returned && is_configured && NEEDS(RESERVED_WAITS, newcomer_has_waited) && !newcomer.knows_binding ->
+    :: STEP !has_returned && is_configured && NEEDS(RESERVED_WAITS, newcomer_has_waited) && is_free(newcomer) ->
         printf("the newcomer binds the address, which was reserved without the old server\n");
         grant(2, LEASE) END
     od

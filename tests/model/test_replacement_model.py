@@ -9,17 +9,18 @@ from support.models import check, rules_of
 pytestmark = pytest.mark.slow
 
 RULES = rules_of("replacement")
+NEEDED_IN = {"NEWCOMER_ASKS": "RETURNS=1", "FORMER_HOST_IS_BOUND": "RESERVED=1"}
 
 
-@pytest.mark.parametrize("returns", [0, 1])
-def test_no_lease_of_the_old_server_is_given_to_another_client(returns: int) -> None:
-    result = check(f"replacement RETURNS={returns}", "-O0")
+@pytest.mark.parametrize("variant", ["", *NEEDED_IN.values()])
+def test_no_lease_of_the_old_server_is_given_to_another_client(variant: str) -> None:
+    result = check(f"replacement {variant}", "-O0")
     assert result.returncode == 0, result.stdout + result.stderr
 
 
 @pytest.mark.parametrize("rule", RULES)
 def test_omitting_a_rule_for_a_replacement_gives_a_duplicate(rule: str) -> None:
-    result = check(f"replacement RETURNS={int(rule == 'NEWCOMER_ASKS')} WITHOUT={rule}", "-O0")
+    result = check(f"replacement {NEEDED_IN.get(rule, '')} WITHOUT={rule}", "-O0")
     assert result.returncode == 1, result.stdout + result.stderr
     assert "to client 1" in result.stdout
     assert "to client 2" in result.stdout
