@@ -140,6 +140,27 @@ def test_a_server_is_replaced_while_reservations_change_and_then_the_survivor_fa
 
 
 @pytest.mark.slow
+def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_server(lived_in: LivedInLan) -> None:
+    survivor, host = lived_in.servers[0], newcomer(50).mac.hex(":")
+    reserved = [free_at_home(lived_in)[0], "2001:db8:1000:7700::/56"]
+    for address in reserved:
+        survivor.json("reserve", host, address)
+    lived_in.pass_time(70)
+    lived_in.kill(1)
+    survivor.json("retire", "cellar")
+    lived_in.pass_time(700)
+    survivor.json("reserve", "--remove", host)
+    for address in reserved:
+        assert re.search("was reserved.*withheld for another 7d", explained(lived_in, 0, address))
+    assert "Expired and released addresses are withheld" in str(survivor.json("status")["problems"])
+    assert "kept" in survivor.ctl("leases")
+    lived_in.start(0)
+    assert fill(lived_in) == FREE_AT_HOME - 1
+    lived_in.manage_anew(0).json("end-wait")
+    assert lived_in.residents.boot(newcomer(60)) == reserved[0]
+
+
+@pytest.mark.slow
 def test_a_replacement_names_the_survivor_whose_wait_it_cannot_end(lived_in: LivedInLan) -> None:
     lived_in.stop(0)
     lived_in.kill(1)
@@ -147,13 +168,17 @@ def test_a_replacement_names_the_survivor_whose_wait_it_cannot_end(lived_in: Liv
     survivor = lived_in.manage_anew(0)
     survivor.ask("config-apply", toml=shared_configuration("client0"))
     survivor.json("retire", "cellar")
+    survivor.json("config", "set", "lease-time=30d", "--yes")
     lived_in.join()
+    own, new = (max(x["ends_s"] for x in lived_in.servers[n].json("status")["redundancy"]["waits"]) for n in (0, 2))
+    assert 7 * 86400 < new == pytest.approx(own, abs=10)
     addresses = [*free_at_home(lived_in), *(f"{GUESTS}{n}" for n in range(50, 90))]
     withheld = [x for x in addresses if "withheld for another" in explained(lived_in, 0, x)]
     assert len(withheld) > 8
     assert all(re.search("withheld for|attic .* withholds some", explained(lived_in, 2, x)) for x in withheld)
 
     lived_in.servers[2].json("end-wait")
+    assert "a wait runs on attic for another 7d" in str(lived_in.servers[2].json("status")["problems"])
     fill(lived_in)
     for _ in range(12):
         assert not lived_in.residents.boot(newcomer(99), attempts=1)

@@ -106,6 +106,7 @@ class ReplicaPeerView:
     ``is_on_client_link``: it is unreachable on the server link, but still heard on a client link.
     ``phase``: its state in the table of failover states; ``ends_s``: until that or its wait ends by itself, or None.
     ``locator``: its present address. ``is_heard``: it does not acknowledge, but its own messages arrive.
+    ``withholds_s``: until its own last wait ends, if it runs.
     """
 
     address: NodeIdentity
@@ -118,6 +119,7 @@ class ReplicaPeerView:
     ends_s: float | None = None
     locator: bytes = b""
     is_heard: bool = False
+    withholds_s: float = 0.0
 
     @property
     def is_running(self) -> bool:

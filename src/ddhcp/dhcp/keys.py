@@ -29,6 +29,7 @@ _IA: Final = b"\5"
 
 NO_CLIENT: Final = _CLIENT_ID  # in the row of an address that has never been leased
 NO_CHADDR: Final = bytes(16)  # of a client without a hardware address, as with InfiniBand (RFC 4390)
+_FORMER_HOST: Final = b"former-host-of-"  # and the address: a client identifier or DUID that users can read
 _ETHERNET_KEY: Final = b"\1\1"
 _MAC_SIZE: Final = 6
 _MAX_SIZE: Final = 256
@@ -96,6 +97,12 @@ def for_conflict(mac: bytes) -> bytes:
     return _CONFLICT + mac[:_MAC_SIZE]
 
 
+def for_former_host(address: int, kind: int = 0) -> bytes:
+    """Return the key that stands for the host of a removed reservation. ``kind``: the option code of its IA, if any."""
+    name = _FORMER_HOST + b"%x" % address
+    return ia_identity(kind, 0, name) if kind else for_client_id(name)
+
+
 def ia_identity(kind: int, iaid: int, duid: bytes) -> bytes:
     """Return the key of a DHCPv6 binding (RFC 8415 4.2). ``kind``: the option code of its IA."""
     return _IA + (kind << 32 | iaid).to_bytes(5, "big") + duid
@@ -135,6 +142,11 @@ def is_clone(key: bytes) -> bool:
 def is_conflict(key: bytes) -> bool:
     """Return whether a key is from :func:`for_conflict`."""
     return key[:1] == _CONFLICT
+
+
+def is_former_host(key: bytes) -> bool:
+    """Return whether a key is from :func:`for_former_host`."""
+    return (duid(key) if ia_kind(key) else client_id(key)).startswith(_FORMER_HOST)
 
 
 def _as_sent(key: bytes) -> bytes:

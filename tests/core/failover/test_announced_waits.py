@@ -93,6 +93,63 @@ def test_a_host_that_the_lost_survivor_knew_gets_its_address_at_the_announced_ti
         assert lan.held[host] == address
 
 
+def after_unheard_leases_of_hosts(survivor):
+    """Return a LAN on which reserved hosts have got their first leases from a server that was cut off, and has died."""
+    lan = lan_with_leases()
+    hosts = reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::9])
+    lan.run_for(120)
+    lan.partition()
+    lan.run_for(90)
+    assert {lan.boot(host, at=1 - survivor) for host in hosts} == {LEASE_S}
+    lan.kill(1 - survivor)
+    lan.partition(False)
+    return lan, hosts
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("survivor", "before", "after"),
+    [
+        (0, "", "retire wait"),
+        (1, "retire", "wait"),
+        (0, "retire wait", ""),
+        (1, "retire", "join wait kill survivor-down wait"),
+        (0, "retire join wait", "restart"),
+    ],
+)
+def test_the_address_of_a_removed_reservation_waits_for_the_lease_of_its_host(survivor, before, after):
+    lan, hosts = after_unheard_leases_of_hosts(survivor)
+    perform(lan, survivor, before)
+    reserve(lan, [])
+    perform(lan, survivor, after)
+    assert len(lan.arrive(RANGE_SIZE)) > 40
+    assert lan.duplicates == []
+    ends_at = [shown_as_withheld(lan, lan.running()[0])[address].ends_s for address in hosts.values()]
+    assert max(ends_at) <= last_wait_s(lan, lan.running()[0]) < 1.1 * LEASE_S
+    lan.run_for(max(ends_at) + 10)
+    assert {lan.held[client] for client in lan.arrive(RANGE_SIZE)} >= set(hosts.values())
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
+    lan, hosts = after_unheard_leases_of_hosts(0)
+    reserve(lan, [])
+    if returns:
+        lan.start(1)
+        reserve(lan, [])
+        assert all(lan.storing(address) == [0, 1] for address in hosts.values())
+    assert 0 not in lan.renew(hosts, at=0)
+    assert lan.logged("addresses-contested") == set()
+
+
+def test_a_reservation_that_the_lost_server_never_knew_is_free_once_it_is_removed():
+    lan = after_a_crash(0)
+    perform(lan, 0, "retire wait")
+    reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::9])
+    reserve(lan, [])
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
 def test_a_server_with_a_new_disk_shows_its_wait_for_the_unclaimed_blocks():
     lan = lan_with_leases()
     disk = lan.disks[0] = type(lan.disks[0])()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ...dhcp import keys
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs
 from ..identity.peer import Peer
@@ -183,6 +184,8 @@ class Authority(Component):
     def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may have renewed an ended binding, or freed and reassigned its address, unheard."""
         was_absent, partners = not self._standing.state.is_confirmed, self._partners
+        if keys.is_former_host(ended.identity):
+            return partners.believes(None, now)
         if not ended.ending.has_agreed:
             return was_absent
         # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
@@ -260,23 +263,23 @@ class Authority(Component):
 
     # --- reservations -----------------------------------------------------------------------------
 
-    def note_reservations(self, old: Policy, new: Policy, now: float) -> list[Address]:
+    def note_reservations(self, old: Policy, new: Policy, now: float) -> dict[Address, float]:
         """Record when addresses were reserved, as peers that are cut off may still lease them.
 
-        Returns the addresses whose reservation was removed, or names another host now.
+        Returns the addresses whose reservation was removed, or names another host now, with when it was made.
         """
-        ended = []
+        reassigned = []
         if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
-            ended += _reassigned(old.hosts.by_address, new.hosts.by_address)
+            reassigned += _reassigned(old.hosts.by_address, new.hosts.by_address)
         if old.slots is not None and new.slots is not None:
-            ended += _reassigned(old.slots.reserved, new.slots.reserved)
+            reassigned += _reassigned(old.slots.reserved, new.slots.reserved)
+        ended = {address: self._reserved_at.get(address, -math.inf) for address in reassigned}
         self._reserved_at.update(dict.fromkeys(ended, now))
         for address in sorted(new.changed_reservations(old)):
             if new.reserves(address):
                 self._reserved_at[address] = now
             else:
-                self._reserved_at.pop(address, None)
-                ended.append(address)
+                ended[address] = self._reserved_at.pop(address, -math.inf)
         self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
         return ended
 

@@ -1,36 +1,83 @@
-"""Leave the address of an ended reservation to a missing partner, which may still lease it to the former host."""
+"""Withhold the address of an ended reservation, which a missing partner may have leased to the former host."""
 
 from __future__ import annotations
 
-from ...primitives.identifiers import Address
+from collections.abc import Mapping
+from typing import Final
+
+from ...dhcp import keys
+from ...primitives.identifiers import Address, NodeIdentity
 from ..identity.peer import Peer
+from ..ipv6.prefix import BITS
+from ..pool import FIRST_SLOT
 from ..state.component import Component, State
-from ..state.lease import SELF
+from ..state.lease import KEPT, SELF
 from ..state.replica_sets import NOBODY
 from .record_publisher import REASSIGN, Publisher
 from .unclaimed_blocks import UnclaimedBlocks
 
+_IA_NA: Final = 3  # option codes; a node without IPv6 does not load that codec
+_IA_PD: Final = 25
+
 
 class EndedReservations(Component):
-    """Makes that partner the address's allocator (rule 8). The record outlasts a restart; a takeover undoes it."""
+    """Applies rule 8 by records, which are replicated and outlast a restart.
+
+    An unreachable partner becomes the address's allocator. Its lease for the host has the full length even without a
+    replica, so an address that is dynamic now also gets an ended binding, to which rules 4 and 5 apply.
+    """
 
     def __init__(self, state: State, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
         super().__init__(state)
         self._publisher = publisher
         self._unclaimed = unclaimed
 
-    def on_ended(self, addresses: list[Address], now: float) -> None:
-        """React to an edit that has taken these addresses from their hosts."""
+    def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
+        """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
-        for address in filter(self._leases.plan.is_in_ranges, addresses) if missing else ():
-            self._leave_to(missing[0], address, now)
+        lost = self._lost_partners()
+        for address in filter(self._leases.plan.is_in_ranges, reserved_at) if missing or lost else ():
+            if missing:
+                self._leave_to(missing[0], address, now)
+            elif self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None:
+                index = self._context.pool.index_of(address)
+                for node, at in lost.items():
+                    if reserved_at[address] < at and now < self._times.leases_end_at(index, at):
+                        self._allow_for(node, at, address, now)
+
+    def _lost_partners(self) -> dict[NodeIdentity, float]:
+        """Return the members that are down and have not returned, with the instants of their loss."""
+        lost = self._replica_sets.lost_members() if self._context.has_partner else {}
+        return {
+            node: at for node, at in lost.items() if (x := self._peers.get(node)) is None or not x.is_up or x.is_down
+        }
 
     def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
         self._unclaimed.open_with(peer, address, now)
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         if replicas is None or not replicas.has_live(peer.address):
             return
+        is_ours = self._leases.allocator(address) in (SELF, NOBODY)
         if (lease := self._leases.binding(address)) is not None:
             lease.since = None  # the partner may have the binding too, so its end needs agreement
-        elif self._leases.allocator(address) in (SELF, NOBODY):
+        elif self._leases.plan.is_dynamic(address):
+            self._keep_for_host(address, peer.address if is_ours else None, now)
+        elif is_ours:
             self._publisher.publish(address, REASSIGN, now, peer.address)
+
+    def _allow_for(self, node: NodeIdentity, lost_at: float, address: Address, now: float) -> None:
+        self._unclaimed.open_with(None, address, now)
+        if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is not None:
+            self._replica_sets.list_loss(replicas, node, lost_at)
+            self._keep_for_host(address, None, now)
+
+    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
+        """Record an ended binding of the former host, whose key only the partner can know."""
+        plan, kind = self._leases.plan, 0
+        if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
+            kind = _IA_NA if slot.length == BITS else _IA_PD
+        key = keys.for_former_host(address, kind)
+        lease = self._leases.bind(address, key, keys.ia_chaddr(key) if kind else keys.NO_CHADDR, KEPT, now)
+        lease.since, lease.term_s = None, self._times.longest_s(self._context.pool.index_of(address))
+        lease.ipv6 = plan.binding6(address, key) if kind else None
+        self._publisher.publish(address, REASSIGN, now, allocator)

@@ -8,6 +8,7 @@ A partner that was out of reach for the whole of a binding cannot renew it, and 
 
 from __future__ import annotations
 
+from ...dhcp import keys
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
@@ -78,6 +79,8 @@ class ExpiryAgreement(Component):
         if lease.state is DECLINED:
             if not lease.ending.is_early:
                 self._leases.taint(lease.address)
+            self._leases.forget(lease)
+        elif keys.is_former_host(lease.identity):
             self._leases.forget(lease)
         else:
             self._leases.end(lease, LeaseState.RELEASED if lease.ending.is_released else LeaseState.EXPIRED, now)

@@ -99,7 +99,7 @@ class RedundancyInspection(Component):
             peer.address, name, state, silent_s, bool(peer.partner_address),
             peer.has_beacon(context.config.heartbeat_s, now) and state != "up", phase,
             ends_s if 0 < ends_s < NEVER / 2 else None, context.transport.locator(peer.address),
-            is_heard and state == "unreachable",
+            is_heard and state == "unreachable", self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
         )  # fmt: skip
 
     def _phase(self, peer: Peer, now: float) -> str:

@@ -9,7 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
-from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, TAKEN_OVER, Wait
+from ..authority.waits import ENDED, NEVER_MET, PARTNERS_FREE, REASONS, TAKEN_OVER, Wait
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.relation import is_listed
@@ -37,9 +37,10 @@ class WaitInspection(Component):
         longest: dict[tuple[str, ScopeNumber], float] = {}
         for index, wait in self._by_block(now):
             for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
-                if self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes:
+                is_shown = self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes
+                if is_shown and (ends_at := self._as_decided(wait, scope).ends_at) > now:
                     key = wait.reason.name, scope
-                    longest[key] = max(longest.get(key, now), wait.ends_at)
+                    longest[key] = max(longest.get(key, now), ends_at)
         groups: list[tuple[Wait, set[str]]] = []
         for (reason, scope), ends_at in sorted(longest.items(), key=lambda each: (each[0][0], -each[1])):
             if not groups or groups[-1][0].reason.name != reason or groups[-1][0].ends_at > ends_at + SAME_END_S:
@@ -68,7 +69,9 @@ class WaitInspection(Component):
             wait = wait.or_longer(self._waits.for_takeover(replicas))
         if lease is None and self._authority.is_reserved_at_partners(address, replicas):
             wait = min(wait, self._waits.for_unmet_share(index), key=lambda each: each.ends_at)
-        return self._view(wait, {self._subnet_at(address)}, now) if wait.ends_at > now else None
+        scope = self._leases.plan.scope_at(address) or HOME_SCOPE
+        wait = self._as_decided(wait, scope)
+        return self._view(wait, {self._subnet(scope)}, now) if wait.ends_at > now else None
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
         """Return the missing servers that may have leased an unbound address unheard, also those that are down."""
@@ -97,13 +100,12 @@ class WaitInspection(Component):
         """Remember what the running partners have answered to :meth:`ends_by_subnet`. No decision depends on it."""
         self._told = told
 
-    def of_partners(self, now: float) -> dict[NodeIdentity, float]:
-        """Return the running partners that withhold addresses, and the seconds until their last wait ends."""
-        ends_at = {node: max(self._told.get(node, {}).values(), default=now) for node in self._running_partners()}
-        return {node: at - now for node, at in ends_at.items() if at > now}
+    def of_partner(self, node: NodeIdentity, now: float) -> float:
+        """Return the seconds until a partner's last wait ends, as far as that partner has told."""
+        return max([now, *self._told.get(node, {}).values()]) - now
 
     def of_deciders(self, address: Address, now: float) -> dict[NodeIdentity, float]:
-        """Like :meth:`of_partners`, for the subnet of an unbound address and the partners that decide about it."""
+        """Return the partners that decide about an unbound address, and for how long they wait in its subnet."""
         index, leases = self._context.pool.index_of(address), self._leases
         if leases.binding(address) is not None or not self._is_subject(address, None, now):
             return {}
@@ -115,8 +117,17 @@ class WaitInspection(Component):
             deciders = self._arbitration.partners_to_ask(index, now)
         else:
             deciders = [] if replicas.has_live(leases.allocator(address)) else self._running_partners()
-        ends_at = {node: self._told.get(node, {}).get(self._subnet_at(address), now) for node in deciders}
+        subnet = self._subnet(leases.plan.scope_at(address) or HOME_SCOPE)
+        ends_at = {node: self._told.get(node, {}).get(subnet, now) for node in deciders}
         return {node: at - now for node, at in ends_at.items() if at > now}
+
+    def _as_decided(self, wait: Wait, scope: ScopeNumber) -> Wait:
+        """Shorten a newcomer's wait to that of the running partners, whose consent or confirmation ends it."""
+        told = [self._told.get(node) for node in self._running_partners()] if wait.reason is NEVER_MET else []
+        if not told or not all(told):
+            return wait
+        ends_at = max(each.get(self._subnet(scope), -math.inf) for each in told if each)
+        return Wait(NEVER_MET, min(wait.ends_at, ends_at))
 
     def _running_partners(self) -> list[NodeIdentity]:
         return [x.address for x in self._peers.partners.values() if not (x.is_unreachable or x.is_down)]
@@ -176,9 +187,6 @@ class WaitInspection(Component):
     def _unless_demoted(self, wait: Wait) -> Wait:
         """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
         return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
-
-    def _subnet_at(self, address: Address) -> str:
-        return self._subnet(self._leases.plan.scope_at(address) or HOME_SCOPE)
 
     def _subnet(self, scope: ScopeNumber) -> str:
         plan = self._leases.plan

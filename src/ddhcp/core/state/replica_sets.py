@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -171,6 +171,10 @@ class ReplicaSets:
         """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
+    def lost_members(self) -> Mapping[NodeIdentity, float]:
+        """Return the nodes that were declared down in any set, and when."""
+        return self._down_at
+
     def unmet_members(self) -> dict[NodeIdentity, float]:
         """Return the nodes that this node has never met, and until when each was a member; infinity if it still is."""
         former = {node: at for node, at in self._down_at.items() if self.is_unmet(node)}
@@ -267,6 +271,11 @@ class ReplicaSets:
                 self.close(replicas.index)
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
         self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
+
+    def list_loss(self, replicas: ReplicaSet, node: NodeIdentity, lost_at: float) -> None:
+        """List a node that is down in a set that it has never joined, as it may have granted a lease there."""
+        if node not in replicas.members:
+            self.update(replicas, StoredMember(node, 0, DOWN, lost_at, is_covered=True))
 
     def set_state(self, replicas: ReplicaSet, node: NodeIdentity, state: int, lost_at: float | None = None) -> None:
         """Advance a replica set member to ACTIVE or DOWN."""

@@ -82,7 +82,7 @@ _LENGTH_REASONS = {
     lease_time.RESERVATION_PENDING: "until the client's reserved address is available",
     lease_time.NOT_RESERVED: "since the host's longer time is only for its reserved address",
     lease_time.TAKEN_OVER: "since a partner that does not hear this server has taken over",
-    lease_time.PARTNER_LEASE_TIME: "since a partner does not have the longer lease time yet",
+    lease_time.PARTNER_LEASE_TIME: "since a partner that takes over would not wait for a longer lease yet",
     lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
     lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",
     lease_time.OLDER_NODES: "the most that is safe beside ddhcpd or a ddhcp before version 0.3",
@@ -308,6 +308,11 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
             return f"{address} is leased to {who} {term}{others}."
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
+        case "kept" if keys.is_former_host(lease.identity):
+            return (
+                f"{address} was reserved, and a missing server may have leased it to that host. It is kept until that "
+                "server is back, or at most for a lease time after it is declared down."
+            )
         case "kept":
             rest = f" The lease would have run for another {left}." if left_s >= 1 else ""
             return (

@@ -15,7 +15,7 @@ from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from .health import Problem, finding, listed
 from .rows import address_text
-from .waits import wait_problems, wait_rows
+from .waits import time_left, wait_problems, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -67,6 +67,14 @@ def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdenti
 def wait_s(view: RedundancyView) -> float:
     """Return for how long this node still avoids free addresses on which unknown leases may run."""
     return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
+
+
+def partners_waits(view: RedundancyView) -> str | None:
+    """Say on which running partners a wait runs, and for how long; None if on none."""
+    if not (waiting := [peer for peer in view.peers if peer.withholds_s]):
+        return None
+    left = time_left(max(peer.withholds_s for peer in waiting))
+    return f"a wait runs on {labels(waiting)} {left}. See `ddhcpctl status` there"
 
 
 def takeover_needs(view: RedundancyView) -> list[str]:
@@ -163,6 +171,8 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         where = "on fewer servers than intended" if has_copies else "on this server only"
         yield finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
     yield from wait_problems(view, takeover_needs(view))
+    if not view.waits and (elsewhere := partners_waits(view)):
+        yield finding("takeover-pending", f"Some addresses of a server that is down are withheld, as {elsewhere}.")
     if view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
         yield finding(

@@ -14,10 +14,10 @@ from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, counted, finding, listed
-from .redundancy import label, wait_s
+from .redundancy import label, partners_waits, wait_s
 from .rows import mac_text
 from .subnets import networks_of, room_of
-from .waits import END_WAIT, can_be_ended, time_left
+from .waits import END_WAIT, can_be_ended
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -49,7 +49,7 @@ def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6
     view = node.service.view(now, ipv6=ipv6)
     if (found := view.unanswered) is not None:
         what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
-        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy, now)
+        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy)
         yield finding(
             "clients-unanswered",
             f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -62,9 +62,7 @@ def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6
         yield _contested(node, view.contested)
 
 
-def _silence(
-    node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, now: float
-) -> tuple[str, bool]:
+def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView) -> tuple[str, bool]:
     """Return why clients get no reply, with the cure, and whether the node is failing."""
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
@@ -73,11 +71,11 @@ def _silence(
         cause = f"no address is free in {listed(full)}. Enlarge the range or shorten the leases"
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
-        cause = _unusable(node, sum(each.free for each in rooms), redundancy, now)
+        cause = _unusable(sum(each.free for each in rooms), redundancy)
     return cause, is_failing
 
 
-def _unusable(node: Node, free: int, redundancy: RedundancyView, now: float) -> str:
+def _unusable(free: int, redundancy: RedundancyView) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
     addresses = counted(free, "free address", "free addresses")
     cause = f"this server cannot lease any of the {addresses}"
@@ -93,11 +91,8 @@ def _unusable(node: Node, free: int, redundancy: RedundancyView, now: float) -> 
     if left_s := wait_s(redundancy):
         cure = f"`ddhcpctl status` says when `{END_WAIT}` is safe" if can_be_ended(redundancy) else "Only waiting helps"
         return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}"
-    if waits := node.inspect.waits.of_partners(now):
-        names = [label(peer) for peer in redundancy.peers if peer.address in waits]
-        return (
-            f"{cause}, as a wait runs on {listed(names)} {time_left(max(waits.values()))}. See `ddhcpctl status` there"
-        )
+    if elsewhere := partners_waits(redundancy):
+        return f"{cause}, as {elsewhere}"
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
         "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"

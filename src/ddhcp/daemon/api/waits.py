@@ -102,8 +102,7 @@ def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
     if waits := _for(view, ALL_FREE):
         yield finding("unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.")
-    has_missing = view.takeover_s > 0 or any(peer.state != "up" for peer in view.peers)
-    if has_missing and (text := takeover_text(view)):
+    if text := takeover_text(view):
         yield finding(
             "takeover-pending", text + (f" That also needs {listed(needed)} back or declared down." if needed else "")
         )
