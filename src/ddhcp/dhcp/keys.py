@@ -29,7 +29,7 @@ _IA: Final = b"\5"
 
 NO_CLIENT: Final = _CLIENT_ID  # in the row of an address that has never been leased
 NO_CHADDR: Final = bytes(16)  # of a client without a hardware address, as with InfiniBand (RFC 4390)
-_FORMER_HOST: Final = b"former-host-of-"  # and the address: a client identifier or DUID that users can read
+_FORMER_HOST: Final = b"former-host-of-"  # and the address, as a client identifier or DUID
 _ETHERNET_KEY: Final = b"\1\1"
 _MAC_SIZE: Final = 6
 _MAX_SIZE: Final = 256
