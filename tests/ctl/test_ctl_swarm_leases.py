@@ -29,7 +29,8 @@ ROWS = [row("10.0.0.9", "phone"), row("10.0.0.10", None, "cellar", None), row("1
 def test_vendor_lookup_skips_locally_administered_macs() -> None:
     assert vendor_of(PI) == "Raspberry Pi"
     assert vendor_of("02:27:EB:00:00:01") is None
-    assert vendor_of("00:00:00:00:00:00") == "XEROX"
+    assert vendor_of("00:00:00:00:00:00") is None
+    assert vendor_of("00:00:00:00:00:01") == "XEROX"
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,8 @@ def _listing() -> mmap.mmap:
 def vendor_of(mac: str) -> str | None:
     """Return the vendor of a MAC address such as 02:00:5E:10:00:01, or None."""
     digits = mac.replace(":", "")[:_PREFIX_CHARACTERS].upper()
-    return None if int(digits[:2] or "0", 16) & _LOCALLY_ADMINISTERED else _look_up(digits)
+    is_absent = not mac.strip("0:")  # as with InfiniBand
+    return None if is_absent or int(digits[:2], 16) & _LOCALLY_ADMINISTERED else _look_up(digits)
 
 
 @lru_cache(maxsize=4096)
