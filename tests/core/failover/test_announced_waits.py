@@ -130,6 +130,19 @@ def test_the_address_of_a_removed_reservation_waits_for_the_lease_of_its_host(su
     assert {lan.held[client] for client in lan.arrive(RANGE_SIZE)} >= set(hosts.values())
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["", "kill survivor-down wait"])
+def test_a_replacement_withholds_a_removed_reservation_in_a_block_that_it_has_claimed(survivor, steps):
+    lan, _ = after_unheard_leases_of_hosts(survivor)
+    perform(lan, survivor, "join")
+    lan.arrive(RANGE_SIZE, at=NEW)
+    perform(lan, survivor, steps)
+    reserve(lan, [])
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
 @pytest.mark.parametrize("returns", [False, True])
 def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
     lan, hosts = after_unheard_leases_of_hosts(0)

@@ -35,8 +35,7 @@ class EndedReservations(Component):
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
-        missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
-        lost = self._lost_partners()
+        missing, lost = self._missing_partners(), self._lost_partners()
         for address in filter(self._leases.plan.is_in_ranges, reserved_at) if missing or lost else ():
             if missing:
                 self._leave_to(missing[0], address, now)
@@ -45,6 +44,12 @@ class EndedReservations(Component):
                 for node, at in lost.items():
                     if reserved_at[address] < at and now < self._times.leases_end_at(index, at):
                         self._allow_for(node, at, address, now)
+
+    def _missing_partners(self) -> list[Peer]:
+        """Return those that cannot be reached and are not down, also a predecessor that this node has never met."""
+        sets = self._replica_sets
+        unmet = [self._peers.get(x) for x in sets.unmet_members() if self._context.has_partner and sets.shared_with(x)]
+        return [x for x in [*self._peers.partners.values(), *unmet] if x and x.is_unreachable and not x.is_down]
 
     def _lost_partners(self) -> dict[NodeIdentity, float]:
         """Return the members that are down and have not returned, with the instants of their loss."""
@@ -56,9 +61,11 @@ class EndedReservations(Component):
     def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
         self._unclaimed.open_with(peer, address, now)
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
-        if replicas is None or not replicas.has_live(peer.address):
+        if replicas is None:
             return
-        is_ours = self._leases.allocator(address) in (SELF, NOBODY)
+        if peer.address not in replicas.members:  # a newcomer has claimed the block
+            self._replica_sets.join(replicas, peer.address)
+        is_ours = self._leases.allocator(address) in (SELF, NOBODY) and replicas.has_live(peer.address)
         if (lease := self._leases.binding(address)) is not None:
             lease.since = None  # the partner may have the binding too, so its end needs agreement
         elif self._leases.plan.is_dynamic(address):
