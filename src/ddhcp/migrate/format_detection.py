@@ -33,7 +33,7 @@ class Format(enum.Enum):
 
 _COMMENTS = re.compile(r"(?:\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)*", re.DOTALL)
 _LINES = re.MULTILINE | re.ASCII
-_UCI_BODY = r"(?=(?:\s|#.*)*+(?:(?:option|list|config)\s|\Z))"
+_UCI_BODY = r"(?=(?>(?:\s|#.*)*)(?:(?:option|list|config)\s|\Z))"
 _SIGNATURES = (
     (
         Format.ISC_LEASES,

@@ -11,12 +11,13 @@ from ..options import parse_hex
 from ..report import Location
 from .record import Record
 
-_STRING = r'"(?:\\.|[^"\\])*+"'
+# Atomic groups, since Python before 3.11.5 mismatches a group with a possessive quantifier.
+_STRING = r'"(?>(?:\\.|[^"\\])*)"'
 _OPERAND = rf"(?:{_STRING}|\$\w++)"
-_JOINED = rf"\( *+{_OPERAND}(?: *+\. *+{_OPERAND})*+ *+\)"  # as in ($first . "-" . $last)
+_JOINED = rf"\( *+{_OPERAND}(?>(?: *+\. *+{_OPERAND})*) *+\)"  # as in ($first . "-" . $last)
 _TOKEN = re.compile(
     r"(?P<blank>[^\S\n]+|\\[ \t]*\n|\#[^\n]*)|(?P<end>[\n;{}])"
-    rf'|(?:{_STRING}|{_JOINED}|\\[ \t]*\n\s*|\\.?|[^\s;{{}}"\\])++|"',
+    rf'|(?>(?:{_STRING}|{_JOINED}|\\[ \t]*\n\s*|\\.?|[^\s;{{}}"\\])+)|"',
     re.DOTALL,
 )
 _CONTINUATION = re.compile(r"(\\\\)|\\[ \t]*\n\s*")
