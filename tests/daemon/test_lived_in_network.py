@@ -147,6 +147,9 @@ def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_ser
         survivor.json("reserve", host, address)
     lived_in.pass_time(70)
     lived_in.kill(1)
+    other = newcomer(51).mac.hex(":")
+    survivor.json("reserve", other, "2001:db8:1000:7800::/56")
+    assert "go by the earlier reservations" in survivor.json("reserve", "--remove", other)["warning"]
     survivor.json("retire", "cellar")
     lived_in.pass_time(700)
     survivor.json("reserve", "--remove", host)

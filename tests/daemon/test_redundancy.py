@@ -260,7 +260,10 @@ def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, cap
         lan.stop(2)
     kill(lan)
     host = Host(lan, 0)
-    assert ("`ddhcpctl peer-down` for each" in str(host.ask("status"))) == is_stopped
+    assert (
+        bool(re.search(r"run `ddhcpctl peer-down \S+`.{,5} `ddhcpctl peer-down \S+`;", str(host.ask("status"))))
+        == is_stopped
+    )
     commands.peer_down(host, Namespace(json=False, node=PEER))
     lan.run_for(5)
     shown = [capsys.readouterr().out, str(Host(lan, 0).ask("status"))]

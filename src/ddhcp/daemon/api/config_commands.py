@@ -10,6 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from ...core import Node
+from ...core.ipv6.prefix import Prefix
 from ...dhcp import option_text
 from ...dhcp.constants import OPT_DNS
 from ...primitives.identifiers import Address, NodeIdentity
@@ -153,9 +154,11 @@ class ConfigCommands:
             return lease_time_warning(inspect.redundancy(now))
         allocators = {}
         for key, (before, after) in changed.items():
-            address = entries.reserved_address(key, after)
-            if isinstance(address, IPv4Address) and address != entries.reserved_address(key, before):
-                allocators[inspect.allocator(Address(int(address)))] = str(address)
+            for each in entries.reserved(key, after) - entries.reserved(key, before):
+                if isinstance(each, IPv4Address):
+                    allocators[inspect.allocator(Address(int(each)))] = str(each)
+                elif found := inspect.slots.find(Prefix(int((net := IPv6Network(each))[0]), net.prefixlen)):
+                    allocators[inspect.allocator(found[0])] = str(each)
         return reservation_warning(inspect.redundancy(now), allocators)
 
     def _count_clients(self, edit: Edit) -> Deferred[Losses]:
@@ -394,7 +397,7 @@ def _lease_time(seconds: int) -> str | None:
 
 
 def _ends_reservation(key: str, before: str | None, after: str | None) -> bool:
-    return entries.reserved_address(key, before) not in (None, entries.reserved_address(key, after))
+    return bool(entries.reserved(key, before) - entries.reserved(key, after))
 
 
 def _changes_length(key: str, before: str | None, after: str | None) -> bool:

@@ -213,9 +213,10 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return f"The other servers go on. Start it again or, if it was replaced, run `ddhcpctl retire {name}`."
     absent = _absent_partners(view)
     if len(absent) > 1 and any(x.phase != STOPPED.name for x in absent) and not view.unconfirmed_s:
+        commands = listed([f"`ddhcpctl peer-down {quote(label(x))}`" for x in absent if x.state != "down"])
         return (
             "Known leases are still renewed. Start one of the missing servers. If they are off and will stay off, run "
-            "`ddhcpctl peer-down` for each; their free addresses are then taken over after up to a lease time."
+            f"{commands}; their free addresses are then taken over after up to a lease time."
         )
     if peer.phase == STOPPED.name:
         return (

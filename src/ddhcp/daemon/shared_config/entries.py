@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
@@ -137,6 +137,13 @@ def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address |
     """Return the address that a shared configuration entry reserves, if any."""
     fields = try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None
     return (fields.get(dhcp.HOST_ADDRESS.name) or fields.get(dhcp.HOST_ADDRESS6.name)) if fields else None
+
+
+def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv6Network]:
+    """Return all addresses and prefixes that a shared configuration entry reserves."""
+    fields = try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None
+    settings = dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX
+    return {found for each in settings if (found := fields.get(each.name))} if fields else set()
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
