@@ -27,7 +27,8 @@ ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer":
 # A partner's state machine, whose fields only ``authority/`` writes.
 PARTNER_FIELDS = (
     "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank "
-    "known_terms served_until deaf_since idle_since takeover_rank takeover_told_at alone_at back_at"
+    "known_terms served_until deaf_since idle_since takeover_rank takeover_told_at alone_at back_at "
+    "agreed_at has_disagreed"
 )
 # Fields that exist only for ddhcpd and older releases.
 COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}

@@ -206,6 +206,7 @@ class Components(State):
             takeover,
             balancer,
             halves,
+            self.ended_reservations,
         )
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor

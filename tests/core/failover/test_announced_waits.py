@@ -155,6 +155,31 @@ def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
     assert lan.logged("addresses-contested") == set()
 
 
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_reservation_that_is_removed_before_the_failure_is_noticed_waits_too(survivor):
+    lan = lan_with_leases()
+    hosts = reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::9])
+    lan.run_for(120)
+    lan.partition()
+    assert {lan.boot(host, at=1 - survivor) for host in hosts} == {LEASE_S}
+    lan.stopped.add(1 - survivor)
+    assert lan.phases(survivor) == ["normal"]
+    reserve(lan, [])
+    lan.run_for(60)
+    perform(lan, survivor, "retire wait")
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4 - len(hosts)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("servers", [2, 3])
+def test_a_reservation_that_is_removed_while_all_servers_run_is_free_at_once(servers):
+    lan = lan_with_leases(servers)
+    reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::9])
+    reserve(lan, [])
+    assert not any(row.state == "kept" for disk in lan.disks for row in disk.leases.values())
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
 def test_a_reservation_that_the_lost_server_never_knew_is_free_once_it_is_removed():
     lan = after_a_crash(0)
     perform(lan, 0, "retire wait")

@@ -1,4 +1,4 @@
-"""Withhold the address of an ended reservation, which a missing partner may have leased to the former host."""
+"""Withhold the address of an ended reservation, which a partner may have leased unheard to the former host."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from ...dhcp import keys
-from ...primitives.identifiers import Address, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
 from ..ipv6.prefix import BITS
 from ..pool import FIRST_SLOT
@@ -24,26 +24,45 @@ _IA_PD: Final = 25
 class EndedReservations(Component):
     """Applies rule 8 by records, which are replicated and outlast a restart.
 
-    An unreachable partner becomes the address's allocator. Its lease for the host has the full length even without a
-    replica, so an address that is dynamic now also gets an ended binding, to which rules 4 and 5 apply.
+    An unreachable partner becomes the address's allocator. Any partner's lease for the host has the full length even
+    without a replica, so an address that is dynamic now also gets an ended binding, for rules 4 and 5.
     """
 
     def __init__(self, state: State, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
         super().__init__(state)
         self._publisher = publisher
         self._unclaimed = unclaimed
+        self._unconfirmed: dict[BlockIndex, dict[Address, float]] = {}  # when each ended; until its block is stored
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
-        missing, lost = self._missing_partners(), self._lost_partners()
-        for address in filter(self._leases.plan.is_in_ranges, reserved_at) if missing or lost else ():
+        plan, missing, lost = self._leases.plan, self._missing_partners(), self._lost_partners()
+        has_partner = not all(peer.is_down for peer in self._peers.partners.values())
+        for address in filter(plan.is_in_ranges, reserved_at) if missing or lost or has_partner else ():
+            index, since = self._context.pool.index_of(address), reserved_at[address]
             if missing:
                 self._leave_to(missing[0], address, now)
-            elif self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None:
-                index = self._context.pool.index_of(address)
-                for node, at in lost.items():
-                    if reserved_at[address] < at and now < self._times.leases_end_at(index, at):
-                        self._allow_for(node, at, address, now)
+            elif knew := {x: at for x, at in lost.items() if since < at and now < self._times.leases_end_at(index, at)}:
+                self._allow_for(knew, address, now)
+            elif has_partner:
+                self._unconfirmed.setdefault(index, {})[address] = now
+                self._replica_sets.to_review[index] = None
+
+    def review(self, index: BlockIndex, now: float) -> None:
+        """Protect a stored block's addresses. A partner counts as reachable for some seconds after its failure."""
+        for address, ended_at in self._unconfirmed.pop(index, {}).items():
+            is_unheard = any(x.heard_at <= ended_at and not x.is_down for x in self._peers.partners.values())
+            if is_unheard and self._is_unbound_and_dynamic(address):
+                self._keep_for_host(address, None, now)
+
+    def on_peer_changed(self, peer: Peer, now: float) -> None:
+        """Protect the addresses in blocks that are not stored, if a partner has failed without learning of the edit."""
+        if not peer.partner_address or not peer.is_unreachable:
+            return
+        for addresses in self._unconfirmed.values():
+            for address, ended_at in addresses.items():
+                if peer.heard_at <= ended_at and self._leases.plan.is_in_ranges(address):
+                    self._leave_to(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:
         """Return those that cannot be reached and are not down, also a predecessor that this node has never met."""
@@ -59,7 +78,7 @@ class EndedReservations(Component):
         }
 
     def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
-        self._unclaimed.open_with(peer, address, now)
+        self._unclaimed.open_with([peer], address, now)
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         if replicas is None:
             return
@@ -73,11 +92,17 @@ class EndedReservations(Component):
         elif is_ours:
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
-    def _allow_for(self, node: NodeIdentity, lost_at: float, address: Address, now: float) -> None:
-        self._unclaimed.open_with(None, address, now)
+    def _allow_for(self, lost: dict[NodeIdentity, float], address: Address, now: float) -> None:
+        if not self._is_unbound_and_dynamic(address):
+            return
+        self._unclaimed.open_with([], address, now)
         if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is not None:
-            self._replica_sets.list_loss(replicas, node, lost_at)
+            for node, at in lost.items():
+                self._replica_sets.list_loss(replicas, node, at)
             self._keep_for_host(address, None, now)
+
+    def _is_unbound_and_dynamic(self, address: Address) -> bool:
+        return self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None
 
     def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
         """Record an ended binding of the former host, whose key only the partner can know."""

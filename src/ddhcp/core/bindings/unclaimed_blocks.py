@@ -42,11 +42,11 @@ class UnclaimedBlocks(Component):
         if self._is_unserved(index, now) and self._partners.believes(self._authority.owner_address(index), now):
             self._open(index, [peer for peer in self._peers.partners.values() if not peer.is_down])
 
-    def open_with(self, partner: Peer | None, address: Address, now: float) -> None:
-        """Begin to store the block of an address with a missing partner, unless a reachable node serves that block."""
+    def open_with(self, partners: list[Peer], address: Address, now: float) -> None:
+        """Begin to store the block of an address with these partners, unless a reachable node serves that block."""
         index = self._context.pool.index_of(address)
         if self._is_unserved(index, now):
-            self._open(index, [] if partner is None else [partner])
+            self._open(index, partners)
 
     def _is_unserved(self, index: BlockIndex, now: float) -> bool:
         if self._leases.has_block(index) or self._lease_times.is_capped(index, now):

@@ -77,7 +77,7 @@ class PrefixHalves(Component):
                 continue
             if self._waits.may_unmet_have_leases(index, now):  # its predecessor has halved the block differently
                 continue
-            self._unclaimed.open_with(partner, self._context.pool.first_address(index), now)
+            self._unclaimed.open_with([partner], self._context.pool.first_address(index), now)
             unassigned = self._unrecorded(index, NOBODY) if self._leases.has_block(index) else []
             half = [slot for slot in unassigned if first_allocator(slot, pair) == self._context.address]
             for slot in half:

@@ -10,6 +10,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
 from ..authority.states import HELD
+from ..bindings.ended_reservations import EndedReservations
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
 from ..ownership.own_blocks import OwnBlocks
@@ -38,7 +39,7 @@ class Supervisor(Component):
     def __init__(
         self, state: State, own_blocks: OwnBlocks, channels: Channels, data_loss: DataLoss, authority: Authority,
         agreement: ExpiryAgreement, selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover,
-        balancer: AddressBalancer, halves: PrefixHalves,
+        balancer: AddressBalancer, halves: PrefixHalves, ended_reservations: EndedReservations,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._own_blocks = own_blocks
@@ -51,6 +52,7 @@ class Supervisor(Component):
         self._takeover = takeover
         self._balancer = balancer
         self._halves = halves
+        self._ended_reservations = ended_reservations
         self._review_at: Timers[BlockIndex] = Timers()
         self._review_all_at = self._compare_at = self._stop_by = math.inf
         self._reviewed_at = -math.inf
@@ -59,6 +61,7 @@ class Supervisor(Component):
         """Compare lease records in the blocks shared with a peer that failed or returned, since replicas may differ."""
         if peer.partner_address:
             self._channels.to(peer, now)
+        self._ended_reservations.on_peer_changed(peer, now)
         for replicas in self._replica_sets.shared_with(peer.address):
             self._replica_sets.restart_agreement(replicas)
             if peer.is_unreachable:
@@ -157,6 +160,7 @@ class Supervisor(Component):
 
     def _review(self, replicas: ReplicaSet, now: float) -> float:
         """Apply all failover rules to one address block. Returns when to review it again."""
+        self._ended_reservations.review(replicas.index, now)
         due = [self._selector.remove_down(replicas, now), self._replica_sets.finish_sync(replicas, now)]
         if self._replica_sets.settle_dispute(replicas):
             self._own_blocks.lift(replicas.index, now)
