@@ -24,8 +24,9 @@ _IA_PD: Final = 25
 class EndedReservations(Component):
     """Applies rule 8 by records, which are replicated and outlast a restart.
 
-    An unreachable partner becomes the address's allocator. Any partner's lease for the host has the full length even
-    without a replica, so an address that is dynamic now also gets an ended binding, for rules 4 and 5.
+    An unreachable partner becomes the address's allocator. A partner may also have given the former host a full-length
+    lease without replicating it. So an address that is dynamic now is recorded as that host's expired lease. Like any
+    other, that lease is freed when the partners agree (rule 4), or a lease time after one is declared down (rule 5).
     """
 
     def __init__(self, state: State, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
