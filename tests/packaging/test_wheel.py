@@ -145,7 +145,8 @@ def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> 
 
 def test_ddhcp_install_rejects_programs_that_the_service_cannot_read(machine: Machine) -> None:
     """The service user cannot read other users' home directories."""
-    machine.run("chmod", "700", "/root")
-    machine.run("sh", "-c", f"! {sys.executable} -m ddhcp.install 2>/tmp/said")
-    assert "user ddhcp" in machine.path("/tmp/said").read_text()
+    (command,) = re.findall(r"\buv tool install .*\.whl.*$", PAGE.read_text(), re.MULTILINE)
+    install(machine, ROOT / "dist", command, UV_TOOL_DIR="/root/tools", UV_TOOL_BIN_DIR="/usr/local/bin")
+    said = machine.run("sh", "-c", "! /usr/local/bin/ddhcp-install 2>&1")
+    assert "user ddhcp, who cannot access /root; install ddhcp elsewhere" in said
     assert not machine.path(UNIT).exists()
