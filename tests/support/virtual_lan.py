@@ -69,6 +69,11 @@ class VirtualLan(VirtualSwarm):
         """Return the configuration that a joining server receives."""
         return self.nodes[self.running()[0]].config
 
+    def set_lease_time(self, seconds, servers=None):
+        """Change the lease time in the files of some servers, or of all that run."""
+        for number in self.running() if servers is None else servers:
+            self.feed(number, e.Reconfigure(replace(self.nodes[number].config, lease_time_s=seconds)))
+
     def join(self, unconfigured_s=5):
         """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it is configured."""
         new, config = len(self.nodes), self.shared_config()

@@ -27,6 +27,8 @@ _CONFLICT: Final = b"\3"
 _USUAL_ID: Final = b"\4"
 _IA: Final = b"\5"
 
+IA_NA: Final = 3  # the option codes of DHCPv6; a node without IPv6 does not load that codec
+IA_PD: Final = 25
 NO_CLIENT: Final = _CLIENT_ID  # in the row of an address that has never been leased
 NO_CHADDR: Final = bytes(16)  # of a client without a hardware address, as with InfiniBand (RFC 4390)
 _FORMER_HOST: Final = b"former-host-of-"  # and the address, as a client identifier or DUID

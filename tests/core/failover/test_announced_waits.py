@@ -1,11 +1,8 @@
 """A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
 
-from dataclasses import replace
-
 import pytest
 from test_newcomers import NEW, after_service_alone, perform, reserve, shown_as_withheld
 
-from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
@@ -44,11 +41,6 @@ def announced_ends(lan):
 
 def last_wait_s(lan, server):
     return max((wait.ends_s for wait in lan.nodes[server].inspect.redundancy(lan.now).waits), default=0)
-
-
-def set_lease_time(lan, seconds, servers=None):
-    for number in lan.running() if servers is None else servers:
-        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, lease_time_s=seconds)))
 
 
 @pytest.mark.slow
@@ -271,7 +263,7 @@ def test_raising_the_lease_time_lengthens_no_running_wait(history):
     lan = history()
     before = announced_ends(lan)
     assert max(before.values()) > lan.now + 0.9 * LEASE_S
-    set_lease_time(lan, 10 * LEASE_S)
+    lan.set_lease_time(10 * LEASE_S)
     assert announced_ends(lan) == pytest.approx(before, abs=1)
 
 
@@ -285,24 +277,24 @@ def test_a_subnet_with_short_leases_shortens_no_wait_of_the_home_prefix_around_i
 
 def test_a_raise_counts_if_the_lost_servers_had_it_first():
     lan = lan_with_leases(3, replicas=2)
-    set_lease_time(lan, 3 * LEASE_S, servers=[1, 2])
+    lan.set_lease_time(3 * LEASE_S, servers=[1, 2])
     lan.run_for(120)
     after_two_losses(lan)
-    set_lease_time(lan, 3 * LEASE_S)
+    lan.set_lease_time(3 * LEASE_S)
     assert last_wait_s(lan, 0) > 2.9 * LEASE_S
 
 
 @pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, LEASE_S / 2), (LEASE_S, 900)])
 def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_s):
     lan = lan_with_leases(3, replicas=2)
-    set_lease_time(lan, 900)
+    lan.set_lease_time(900)
     lan.run_for(later_s)
     assert last_wait_s(after_two_losses(lan), 0) == pytest.approx(wait_s, abs=200)
 
 
 def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
     lan = lan_with_leases(3, replicas=2)
-    set_lease_time(lan, 900, servers=[0])
+    lan.set_lease_time(900, servers=[0])
     lan.run_for(LEASE_S)
     assert last_wait_s(after_two_losses(lan), 0) > LEASE_S
 
@@ -313,7 +305,7 @@ def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
 def test_after_a_power_cut_a_lowered_lease_time_counts_if_the_longer_leases_had_run_out(survivor, later_s, wait_s):
     lan = lan_with_leases()
     staying = lan.arrive(2)
-    set_lease_time(lan, 900)
+    lan.set_lease_time(900)
     assert lan.keep_renewing(staying, later_s, at=0) == {900}
     lan.stopped.add(0)
     lan.kill(1)
@@ -327,7 +319,7 @@ def test_after_a_power_cut_a_lowered_lease_time_counts_if_the_longer_leases_had_
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined(survivor):
     lan = after_service_alone(survivor)
-    set_lease_time(lan, 900)
+    lan.set_lease_time(900)
     perform(lan, survivor, "retire join kill survivor-down wait wait")
     lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from test_recovery import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
 
@@ -30,10 +28,6 @@ def standing(lan, number):
     return lan.nodes[number].inspect.redundancy(lan.now).standing
 
 
-def set_lease_time(lan, number, seconds):
-    lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, lease_time_s=seconds)))
-
-
 def visit(lan, rounds, count, at=None):
     """Let visitors come in rounds that are a lead time apart; returns how many were served in each."""
     served = []
@@ -58,7 +52,7 @@ def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves
 def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(lan, a, restarts):
     staying = lan.arrive(10)
     lan.stop(a)
-    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    lan.set_lease_time(5 * LONG_S, servers=[1 - a])
     if restarts:
         lan.stop(1 - a)
         lan.start(1 - a)
@@ -79,8 +73,8 @@ def test_a_longer_lease_time_applies_only_once_the_partner_has_answered(lan, a, 
     if has_crashed:
         lan.stopped.add(a)  # which its partner has yet to notice
     else:
-        set_lease_time(lan, a, 5 * LONG_S)
-    set_lease_time(lan, 1 - a, 5 * LONG_S)
+        lan.set_lease_time(5 * LONG_S, servers=[a])
+    lan.set_lease_time(5 * LONG_S, servers=[1 - a])
     lan.run_for(0.1)
     assert lan.renew(staying, at=1 - a) == {LONG_S if has_crashed else 5 * LONG_S}
 
@@ -88,10 +82,10 @@ def test_a_longer_lease_time_applies_only_once_the_partner_has_answered(lan, a, 
 def test_a_partner_is_not_expected_to_remember_a_lease_time_that_was_lowered(lan, a):
     staying = lan.arrive(1)
     for number in (0, 1):
-        set_lease_time(lan, number, LONG_S // 2)
+        lan.set_lease_time(LONG_S // 2, servers=[number])
     lan.run_for(1)
     lan.kill(a)
-    set_lease_time(lan, 1 - a, LONG_S)
+    lan.set_lease_time(LONG_S, servers=[1 - a])
     assert lan.renew(staying) == {LONG_S // 2}
 
 
@@ -108,7 +102,7 @@ def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbea
 @pytest.mark.parametrize("noticed_s", [0, 60])
 def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a, noticed_s):
     staying = lan.arrive(10, at=a)
-    set_lease_time(lan, a, 5 * LONG_S)  # in the file of one server only
+    lan.set_lease_time(5 * LONG_S, servers=[a])  # in the file of one server only
     lan.run_for(60)
     lan.partition()
     lan.run_for(noticed_s)
@@ -123,7 +117,7 @@ def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has
 def test_a_lease_time_that_both_have_raised_applies_after_a_crash(lan, a):
     staying = lan.arrive(10)
     for number in (0, 1):
-        set_lease_time(lan, number, 5 * LONG_S)
+        lan.set_lease_time(5 * LONG_S, servers=[number])
     lan.run_for(5)
     lan.kill(a)
     assert lan.renew(staying) == {5 * LONG_S}
@@ -147,7 +141,7 @@ def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partne
     lan.stop(a)
     address = max(set(range(POOL.prefix + 1, POOL.prefix + SIZE)) - set(lan.held.values()))
     lan.edit(Policy(reservations=(Reservation((mac(900),), address=address),)), at=1 - a)
-    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    lan.set_lease_time(5 * LONG_S, servers=[1 - a])
     assert (lan.boot(900), lan.held[900]) == (LONG_S, address)
 
 
@@ -155,10 +149,10 @@ def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partne
 def test_a_longer_lease_time_applies_once_the_partner_is_back_or_retired(lan, a, ending):
     staying = lan.arrive(10)
     lan.stop(a)
-    set_lease_time(lan, 1 - a, 5 * LONG_S)
+    lan.set_lease_time(5 * LONG_S, servers=[1 - a])
     if ending == "return":
         lan.start(a)
-        set_lease_time(lan, a, 5 * LONG_S)
+        lan.set_lease_time(5 * LONG_S, servers=[a])
         lan.stop(a)
     else:
         lan.feed(1 - a, e.RetirePeer(lan.nodes[a].inspect.address))

@@ -17,8 +17,6 @@ from .record_publisher import REASSIGN, Publisher
 from .unclaimed_blocks import UnclaimedBlocks
 
 _NAME: Final = b"former-host"  # in lists of leases
-_IA_NA: Final = 3  # option codes; a node without IPv6 does not load that codec
-_IA_PD: Final = 25
 
 
 class EndedReservations(Component):
@@ -109,7 +107,7 @@ class EndedReservations(Component):
         """Record an ended binding of the former host, whose key only the partner can know."""
         plan, kind = self._leases.plan, 0
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
-            kind = _IA_NA if slot.length == BITS else _IA_PD
+            kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, kind)
         lease = self._leases.bind(address, key, keys.ia_chaddr(key) if kind else keys.NO_CHADDR, KEPT, now, _NAME)
         lease.since, lease.term_s = None, self._times.longest_s(self._context.pool.index_of(address))

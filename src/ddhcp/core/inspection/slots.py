@@ -23,7 +23,6 @@ from ..wiring import Components
 
 _LONGEST_HARDWARE_ADDRESS: Final = 8  # EUI-64; the digest of an IA fills all 16 bytes
 _MAX_SCANNED: Final = 512  # registrations for one page
-_IA_PD = 25  # the option code; a node without IPv6 does not load that codec
 
 
 class SlotInspection(Component):
@@ -142,7 +141,7 @@ class SlotInspection(Component):
         if dhcp6 is None or not any(chaddr[_LONGEST_HARDWARE_ADDRESS:]):
             return None
         identity, location = dhcp6.associations.recent.get(chaddr, (b"", NOWHERE))
-        return location.of(identity, 0, 0 if keys.ia_kind(identity) == _IA_PD else BITS)
+        return location.of(identity, 0, 0 if keys.ia_kind(identity) == keys.IA_PD else BITS)
 
     def clients(self) -> list[tuple[bytes, Binding6]]:
         """Return the IAs that were seen recently, by chaddr. They have no address, and a prefix has length 0."""

@@ -31,11 +31,20 @@ def margin_s(lease: Lease) -> float:
 class Period:
     """From when and until when any server may have granted leases of one length in one subnet."""
 
-    __slots__ = ("since", "until")
+    __slots__ = ("since", "term_s", "until")
 
-    def __init__(self, since: float) -> None:
+    def __init__(self, term_s: int, since: float) -> None:
+        self.term_s = term_s
         self.since = since
         self.until = math.inf
+
+    def leases_end_at(self, lost_at: float) -> float:
+        """Return when the last of these leases ends that a server can have granted until ``lost_at``."""
+        return min(lost_at, self.until) + with_margin_s(self.term_s) if self.since <= lost_at else -math.inf
+
+    def has_run_out(self, now: float) -> bool:
+        """Return whether the period is over and all its leases have ended."""
+        return self.until + with_margin_s(self.term_s) < now
 
 
 class FailoverTimes:
@@ -92,7 +101,7 @@ class FailoverTimes:
         self._changed_at = math.inf
         for subnet, periods in self._periods.items():
             for term_s, period in list(periods.items()):
-                if period.until + with_margin_s(term_s) < at:
+                if period.has_run_out(at):
                     del periods[term_s]
                 elif term_s != self.terms.get(subnet):
                     period.until = min(period.until, at)
@@ -124,15 +133,15 @@ class FailoverTimes:
         if not 0 < term_s < lease.term_s or not self._leases.plan.is_dynamic(lease.address):
             return
         period = self._periods.get(self.subnet_of(lease.address), {}).get(lease.term_s)
-        has_run_out = period is not None and period.until + with_margin_s(lease.term_s) < now
+        has_run_out = period is not None and period.has_run_out(now)
         if has_run_out and not any(peer.may_lease_longer for peer in self._peers.partners.values()):
             lease.term_s, lease.held_until = term_s, 0.0
 
     def _allow_for(self, subnet: int, term_s: int, since: float, now: float) -> None:
         periods = self._periods.setdefault(subnet, {})
-        if (known := periods.get(term_s)) is not None and known.until + with_margin_s(term_s) > now:
+        if (known := periods.get(term_s)) is not None and not known.has_run_out(now):
             since = min(since, known.since)
-        periods[term_s], self._changed_at = Period(since), now
+        periods[term_s], self._changed_at = Period(term_s, since), now
         self._context.cover_lease(term_s)
 
     def _default_s(self) -> int:
@@ -157,9 +166,8 @@ class FailoverTimes:
         """Return when the last lease in a block ends that a server can have granted until ``lost_at``."""
         ends_at = -math.inf if self._served_terms is self.terms else lost_at + with_margin_s(self.longest_s(index))
         for scope in self._leases.plan.scopes_in(index) or (HOME_SCOPE,):
-            for term_s, period in self._periods.get(self._key_of(scope), {}).items():
-                if period.since <= lost_at:
-                    ends_at = max(ends_at, min(lost_at, period.until) + with_margin_s(term_s))
+            for period in self._periods.get(self._key_of(scope), {}).values():
+                ends_at = max(ends_at, period.leases_end_at(lost_at))
         return ends_at
 
     def short_leases_end_at(self, index: BlockIndex, lost_at: float) -> float:

@@ -133,17 +133,21 @@ def try_parse(key: str, value: str | None) -> Any:
         return None
 
 
+def _host_fields(key: str, value: str | None) -> dict[str, Any]:
+    """Return the settings of an entry that is a reservation, else none."""
+    return (try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None) or {}
+
+
 def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address | None:
     """Return the address that a shared configuration entry reserves, if any."""
-    fields = try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None
-    return (fields.get(dhcp.HOST_ADDRESS.name) or fields.get(dhcp.HOST_ADDRESS6.name)) if fields else None
+    fields = _host_fields(key, value)
+    return fields.get(dhcp.HOST_ADDRESS.name) or fields.get(dhcp.HOST_ADDRESS6.name)
 
 
 def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv6Network]:
     """Return all addresses and prefixes that a shared configuration entry reserves."""
-    fields = try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None
-    settings = dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX
-    return {found for each in settings if (found := fields.get(each.name))} if fields else set()
+    fields, settings = _host_fields(key, value), (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX)
+    return {found for each in settings if (found := fields.get(each.name))}
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
