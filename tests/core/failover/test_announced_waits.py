@@ -323,3 +323,18 @@ def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined
     perform(lan, survivor, "retire join kill survivor-down wait wait")
     lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("restarted", [0, 1])
+def test_a_new_server_does_not_take_a_block_that_fell_empty_during_its_claim_for_a_lost_one(restarted):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
+    hosts = reserve(lan, range(0x0A000085, 0x0A0000F0, 8))
+    lan.run_for(50)
+    assert all(map(lan.boot, hosts))
+    lan.stop(restarted)
+    lan.start(restarted)
+    for host in hosts:
+        lan.give_back(host, restarted)
+    lan.run_for(30)
+    lan.arrive(RANGE_SIZE)
+    assert [last_wait_s(lan, server) for server in (0, 1)] == [0, 0]

@@ -55,8 +55,9 @@ class ClaimTakeover(Component):
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         if is_allocator or not leases.is_vacant(index):
             return math.inf
-        # Right after joining, messages in flight would make this node join again.
-        return now + RESCAN_S if self._channels.has_undelivered(replicas) else replicas.joined_at + QUIET_S
+        # Messages in flight, or a member's coming claim, would make this node join again as if it had lost the block.
+        is_wanted = block is not None and block.state is BlockState.TENTATIVE and bool(replicas.peers)
+        return now + RESCAN_S if is_wanted or self._channels.has_undelivered(replicas) else replicas.joined_at + QUIET_S
 
     def drop(self, replicas: ReplicaSet) -> None:
         """Stop storing an abandoned address block and its leases."""
