@@ -159,7 +159,12 @@ def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_ser
     assert "kept" in survivor.ctl("leases")
     lived_in.start(0)
     assert fill(lived_in) == FREE_AT_HOME - 1
-    lived_in.manage_anew(0).json("end-wait")
+    survivor = lived_in.manage_anew(0)
+    for _ in range(12):
+        assert not lived_in.residents.boot(newcomer(60), attempts=1)
+    said = {x["name"]: x["text"] for x in survivor.json("status")["problems"]}
+    assert all("there are withheld for another 7d" in said[name] for name in ("pool-full", "clients-unanswered"))
+    survivor.json("end-wait")
     assert lived_in.residents.boot(newcomer(60)) == reserved[0]
 
 

@@ -38,7 +38,7 @@ def started(text: str, *links: str) -> Node:
 
 
 def problems(node: Node) -> str:
-    return " ".join(problem.text for problem in subnet_problems(node, 1.0))
+    return " ".join(problem.text for problem in subnet_problems(node, node.inspect.redundancy(1.0), 1.0))
 
 
 @pytest.mark.parametrize(

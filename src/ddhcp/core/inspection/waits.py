@@ -45,7 +45,7 @@ class WaitInspection(Component):
         for (reason, scope), ends_at in sorted(longest.items(), key=lambda each: (each[0][0], -each[1])):
             if not groups or groups[-1][0].reason.name != reason or groups[-1][0].ends_at > ends_at + SAME_END_S:
                 groups.append((Wait(REASONS[reason], ends_at), set()))
-            groups[-1][1].add(self._subnet(scope))
+            groups[-1][1].add(self.subnet_of(scope))
         if (wait := self._waits.for_partners(now)).ends_at > now:
             groups.append((wait, set()))
         views = [self._view(wait, subnets, now) for wait, subnets in groups]
@@ -71,7 +71,7 @@ class WaitInspection(Component):
             wait = min(wait, self._waits.for_unmet_share(index), key=lambda each: each.ends_at)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
         wait = self._as_decided(wait, scope)
-        return self._view(wait, {self._subnet(scope)}, now) if wait.ends_at > now else None
+        return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
         """Return the missing servers that may have leased an unbound address unheard, also those that are down."""
@@ -87,6 +87,11 @@ class WaitInspection(Component):
         """Return whether a missing server was declared down, here or by the partners that have met it."""
         peer = self._peers.get(node)
         return peer is None or peer.is_down or self._replica_sets.unmet_members().get(node, math.inf) < math.inf
+
+    def subnet_of(self, scope: ScopeNumber) -> str:
+        """Return the name under which waits list a scope."""
+        plan = self._leases.plan
+        return str(plan.network6_of(scope) or plan.network_of(scope))
 
     # --- the waits of partners --------------------------------------------------------------------
 
@@ -117,7 +122,7 @@ class WaitInspection(Component):
             deciders = self._arbitration.partners_to_ask(index, now)
         else:
             deciders = [] if replicas.has_live(leases.allocator(address)) else self._running_partners()
-        subnet = self._subnet(leases.plan.scope_at(address) or HOME_SCOPE)
+        subnet = self.subnet_of(leases.plan.scope_at(address) or HOME_SCOPE)
         ends_at = {node: self._told.get(node, {}).get(subnet, now) for node in deciders}
         return {node: at - now for node, at in ends_at.items() if at > now}
 
@@ -126,7 +131,7 @@ class WaitInspection(Component):
         told = [self._told.get(node) for node in self._running_partners()] if wait.reason is NEVER_MET else []
         if not told or not all(told):
             return wait
-        ends_at = max(each.get(self._subnet(scope), -math.inf) for each in told if each)
+        ends_at = max(each.get(self.subnet_of(scope), -math.inf) for each in told if each)
         return Wait(NEVER_MET, min(wait.ends_at, ends_at))
 
     def _running_partners(self) -> list[NodeIdentity]:
@@ -187,10 +192,6 @@ class WaitInspection(Component):
     def _unless_demoted(self, wait: Wait) -> Wait:
         """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
         return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
-
-    def _subnet(self, scope: ScopeNumber) -> str:
-        plan = self._leases.plan
-        return str(plan.network6_of(scope) or plan.network_of(scope))
 
 
 def _is_over(lease: Lease, now: float) -> bool:

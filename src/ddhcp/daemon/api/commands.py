@@ -289,7 +289,7 @@ class Api:
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
-        found += config_problems(self._host.shared_config) + subnet_problems(node, now)
+        found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]

@@ -16,8 +16,8 @@ from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, partners_waits, wait_s
 from .rows import mac_text
-from .subnets import networks_of, room_of
-from .waits import END_WAIT, can_be_ended
+from .subnets import cure_for, networks_of, room_of
+from .waits import WHEN_TO_END, can_be_ended
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -67,8 +67,8 @@ def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: Red
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
-    elif full := networks_of(node, [each for each in rooms if not each.free]):
-        cause = f"no address is free in {listed(full)}. Enlarge the range or shorten the leases"
+    elif full := [each for each in rooms if not each.free]:
+        cause = f"no address is free in {listed(networks_of(node, full))}. {cure_for(node, full, redundancy)}"
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
         cause = _unusable(sum(each.free for each in rooms), redundancy)
@@ -89,7 +89,7 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
             "is off and will stay off"
         )
     if left_s := wait_s(redundancy):
-        cure = f"`ddhcpctl status` says when `{END_WAIT}` is safe" if can_be_ended(redundancy) else "Only waiting helps"
+        cure = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
         return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}"
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}"

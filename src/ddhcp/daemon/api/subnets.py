@@ -7,9 +7,11 @@ from collections.abc import Iterator, Sequence
 from ...core import Node
 from ...core.inspection.room import Room
 from ...core.pool import dotted
+from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .rows import address_text
+from .waits import ended_wait_text
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
 
@@ -46,9 +48,9 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
     ]
 
 
-def subnet_problems(node: Node, now: float) -> list[Problem]:
+def subnet_problems(node: Node, redundancy: RedundancyView, now: float) -> list[Problem]:
     """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
-    return [*exhaustion(node, now), *_unserved(node), *_relays(node, now), *_differences(node, now)]
+    return [*exhaustion(node, redundancy, now), *_unserved(node), *_relays(node, now), *_differences(node, now)]
 
 
 def room_of(node: Node, now: float, *, ipv6: bool) -> list[Room]:
@@ -61,20 +63,26 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
     return list(dict.fromkeys(node.subnets.room.name_of(scope) for room in rooms for scope in room.scopes))
 
 
-def exhaustion(node: Node, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
+def cure_for(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
+    """Say what makes room in these pools."""
+    subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
+    return ended_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
+
+
+def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
     """Report the subnets and prefix pools of one family that are full, or nearly so. Those of a link count as one."""
     one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
     rooms = room_of(node, now, ipv6=ipv6)
     if full := [each for each in rooms if not each.free]:
         yield finding(
             "pool-full",
-            f"No {one} is free in {_listed(node, full)}, so new clients there get none. Enlarge the range or shorten "
-            "the leases.",
+            f"No {one} is free in {_listed(node, full)}, so new clients there get none. "
+            f"{cure_for(node, full, redundancy)}.",
             is_failing=len(full) == len(rooms),
             subjects=networks_of(node, full),
         )
     if short := [each for each in rooms if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        text = f"Few {several} are free in {_listed(node, short)}. Enlarge the range or shorten the leases."
+        text = f"Few {several} are free in {_listed(node, short)}. {cure_for(node, short, redundancy)}."
         yield finding("pool-nearly-full", text, subjects=networks_of(node, short))
 
 

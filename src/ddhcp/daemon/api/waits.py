@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 END_WAIT = "ddhcpctl end-wait"
+WHEN_TO_END = f"`ddhcpctl status` says when `{END_WAIT}` is safe"
 MAX_DESCRIBED = 3  # waits in one warning; the status's JSON has all
 SUBJECTS = {
     ALL_FREE: "All free addresses",
@@ -90,6 +91,12 @@ def can_be_ended(view: RedundancyView) -> bool:
 
 def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
+
+
+def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
+    """Say for how long ended leases keep some subnets full, if a wait withholds any."""
+    waits = [wait for wait in _for(view, ENDED) if not subnets.isdisjoint(wait.subnets)]
+    return f"{SUBJECTS[ENDED]} there are withheld {_time(waits[0])}. {WHEN_TO_END}" if waits else None
 
 
 def takeover_text(view: RedundancyView) -> str | None:

@@ -43,7 +43,7 @@ def ipv6_status(
         "routes": routes,
     }
     return status, [
-        *exhaustion(node, now, ipv6=True),
+        *exhaustion(node, redundancy, now, ipv6=True),
         *service_problems(node, redundancy, now, ipv6=True),
         *(finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED]),
     ]
