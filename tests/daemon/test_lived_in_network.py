@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import random
 import re
+from dataclasses import replace
 from itertools import count, takewhile
 
 import pytest
 
+from ddhcp.core import Node
 from ddhcp.dhcp6.constants import SOLICIT
 from support.lived_in.network import (
     ANNEX,
@@ -207,3 +210,17 @@ def test_a_new_ipv6_client_is_not_turned_away_during_a_short_wait(lived_in: Live
     client = lived_in.client()
     advertised = next(filter(None, (client.send(SOLICIT) for _ in range(100))))
     assert [len(ia.leases) for ia in advertised.ias] == [1, 1]
+
+
+def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) -> None:
+    def said(server: int) -> str:
+        return "".join(x["text"] for x in lived_in.servers[server].json("status")["problems"])
+
+    assert "lead-time" not in said(0) + said(1)
+    lived_in.stop(1)
+    lived_in.nodes[1] = Node(replace(lived_in.nodes[1].config, lead_time_s=3600), random.Random(0))
+    lived_in.start(1)
+    lived_in.manage_anew(1)
+    lived_in.pass_time(30)
+    assert "cellar is configured differently: failover.lead-time (600 s here, 3600 s there)" in said(0)
+    assert "attic is configured differently: failover.lead-time (3600 s here, 600 s there)" in said(1)

@@ -57,7 +57,7 @@ from .service import service_problems
 from .stop_safety import stop_safety
 from .strangers import stranger_problems
 from .subnet_redundancy import SubnetRedundancy
-from .subnets import subnet_problems, subnet_rows
+from .subnets import disagreements, subnet_problems, subnet_rows
 from .verdicts import declare_peer_down, end_waits, retire_peer
 
 if TYPE_CHECKING:
@@ -290,6 +290,7 @@ class Api:
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
         found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
+        found += disagreements(node, self.cluster.evidence.other_lead_times(), now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]

@@ -116,7 +116,7 @@ STATUS_FINDINGS: Final = (
     Finding(
         "plans-differ",
         "Servers configured differently",
-        "Another server configures a common subnet differently, or a partner has another lease time.",
+        "Another server configures a common subnet differently, or a partner has another lease time or lead time.",
         "Make both configurations agree.",
     ),
     Finding(

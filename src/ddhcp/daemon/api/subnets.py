@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from ...core import Node
 from ...core.inspection.room import Room
 from ...core.pool import dotted
 from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
+from ...settings.failover import LEAD_TIME
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .rows import address_text
 from .waits import ended_wait_text
@@ -49,8 +50,8 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
 
 
 def subnet_problems(node: Node, redundancy: RedundancyView, now: float) -> list[Problem]:
-    """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
-    return [*exhaustion(node, redundancy, now), *_unserved(node), *_relays(node, now), *_differences(node, now)]
+    """Report exhausted subnets, unserved interfaces and dropped relays."""
+    return [*exhaustion(node, redundancy, now), *_unserved(node), *_relays(node, now)]
 
 
 def room_of(node: Node, now: float, *, ipv6: bool) -> list[Room]:
@@ -112,8 +113,12 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         yield finding("relay-dropped", f"Messages from relay {relay} on {link} are dropped: {advice}.")
 
 
-def _differences(node: Node, now: float) -> Iterator[Problem]:
+def disagreements(node: Node, lead_times: Mapping[NodeIdentity, int], now: float) -> Iterator[Problem]:
+    """Report the peers that are configured differently. ``lead_times``: theirs, where it is not this node's."""
     differences = node.subnets.differences()
+    for address, lead_s in lead_times.items():
+        text = f"{LEAD_TIME.key} ({node.config.lead_time_s} s here, {lead_s} s there)"
+        differences[address] = (*differences.get(address, ()), text)
     if not differences:
         return
     present = {peer.address for peer in node.inspect.known_peers(now) if peer.state == "up"}  # others are updated later

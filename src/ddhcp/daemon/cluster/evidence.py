@@ -141,6 +141,11 @@ class Evidence:
         ]
         return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
 
+    def other_lead_times(self) -> dict[NodeIdentity, int]:
+        """Return the peers' lead times that are not this node's. A takeover allows only for the own one."""
+        told = {peer: each.report.lead_time_s for peer, each in self.reports.items()}
+        return {peer: lead_s for peer, lead_s in told.items() if lead_s not in (0, self._node.config.lead_time_s)}
+
     def dashboard_of(self, peer: NodeIdentity) -> str:
         """Return the URL of a peer's dashboard, or "". It becomes a link, so it must be at the peer's own address."""
         report = self.latest[peer].report if peer in self.latest else None
@@ -230,7 +235,8 @@ class Evidence:
             for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
             if x.is_partner and x.state != "up" and not x.is_running
         ]
-        return Report([*self.addresses(), *filter(None, [reach.duid()])], subnets, absentees, self.dashboard())
+        identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
+        return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s)
 
     def _subnet_report(self, subnet: SubnetReach, since: float, waits_end_at: float, now: float) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]

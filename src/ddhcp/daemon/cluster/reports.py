@@ -67,6 +67,7 @@ class Report(NamedTuple):
     subnets: list[SubnetReport]
     absentees: list[Absentee]
     dashboard: str = ""  # its URL, if other machines can open it
+    lead_time_s: int = 0  # 0 from a version that does not tell
 
 
 class Offered(NamedTuple):
