@@ -4,7 +4,8 @@
  *
  * One server leases the address to client 1 without the waiter's knowledge, and is lost. The waiter leases the address
  * to client 2 when its wait is over. A third server, the witness, may pass the configuration on. The operator changes
- * the lease time at any running server. README.md lists the assumptions.
+ * the default lease time at any running server, and may move client 1 into a class with a longer one, which the wait
+ * follows only if the stored binding shows it. README.md lists the assumptions.
  */
 
 #ifndef MET
@@ -17,8 +18,9 @@
 #define LOWERING_NEEDS_ALL 3   /* the former time counts until every server that is not down has the shorter one */
 #define LOWERING_OUTWAITS 4    /* and then for as long as its leases last */
 #define STORED_LEASES_COUNT 5  /* a server that joins allows for the lease time of the leases that it receives */
+#define BINDING_KEEPS_TERM 6   /* a server that misses the waiter gives a class's time only if the binding has it */
 /* An assumption, which can be left out in the same way. */
-#define LONG_LEASE_IS_STORED 6 /* if the time is lowered before the waiter joins, the witness stores a longer lease */
+#define LONG_LEASE_IS_STORED 7 /* if the time is lowered before the waiter joins, the witness stores a longer lease */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
 #endif
@@ -30,6 +32,7 @@
 
 #define SHORT 1 /* ticks */
 #define LONG 3
+#define OF_CLASS 4
 #define EDITS 3
 
 #define WAITER 0
@@ -41,12 +44,14 @@ bit is_long[3]; /* the configured lease time */
 byte version[3], edits;
 bit knows_long; /* the lost server's lease time at its last synchronisation with the waiter, or else with the witness */
 bit witness_stores_long;
+bit is_in_class;
 bit is_declared;
 byte down_for;
 
 /* The waiter's. */
 bit has_joined = MET;
 bit is_witness_down;
+bit stores_class_term;
 bit witness_agrees, lost_agrees; /* since the waiter's last edit */
 bit has_agreed_after_loss;
 bit long_counts, is_long_in_use;
@@ -62,7 +67,8 @@ byte holder_remaining;
 #define larger(a, b) (a > b -> a : b)
 #define do_all_agree ((witness_agrees || is_witness_down) && (lost_agrees || is_declared))
 #define is_raise_new (has_agreed_after_loss || is_declared && is_witness_down)
-#define has_waited (is_declared && down_for >= SHORT && !(long_counts && down_for < LONG && (is_long_in_use || long_for)))
+#define shortest_wait (stores_class_term -> OF_CLASS : SHORT)
+#define has_waited (down_for >= shortest_wait && !(long_counts && down_for < LONG && (is_long_in_use || long_for)))
 
 inline allow_for_long(counts) {
     long_counts = long_counts || counts;
@@ -114,6 +120,9 @@ end:
     :: STEP edits < EDITS && runs[LOST] -> edit(LOST) END
     :: STEP edits < EDITS && runs[WITNESS] &&
             NEEDS(LONG_LEASE_IS_STORED, has_joined || !knows_long || witness_stores_long) -> edit(WITNESS) END
+    :: STEP MET && !is_in_class ->
+        printf("the operator changes the lease time of client 1 by a class\n");
+        is_in_class = 1 END
     :: STEP !runs[LOST] && !is_declared ->
         printf("the lost server is declared down\n");
         is_declared = 1 END
@@ -130,6 +139,13 @@ end:
         printf("the server leases the address to client 1\n");
         holder_remaining = larger(holder_remaining,
             (is_long[LOST] && NEEDS(KNOWN_LEASE_TIME, knows_long) -> LONG : SHORT)) END
+    :: STEP runs[LOST] && is_in_class && NEEDS(BINDING_KEEPS_TERM, stores_class_term) ->
+        printf("the server renews for the time of the class, and misses the waiter\n");
+        holder_remaining = OF_CLASS END
+    :: STEP runs[LOST] && is_in_class ->
+        printf("the server renews for the time of the class, and the waiter stores that\n");
+        holder_remaining = OF_CLASS;
+        stores_class_term = 1 END
     :: STEP MET && runs[LOST] ->
         printf("the server answers the waiter\n");
         share(LOST, WAITER);
@@ -179,7 +195,7 @@ end:
         assert(holder_remaining == 0) END
     :: STEP
         printf("tick\n");
-        down_for = down_for + (is_declared && down_for < LONG);
+        down_for = down_for + (is_declared && down_for < OF_CLASS);
         long_for = less(long_for);
         holder_remaining = less(holder_remaining) END
     od
