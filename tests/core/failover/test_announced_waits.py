@@ -1,11 +1,14 @@
 """A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
 
+from dataclasses import replace
+
 import pytest
 from test_newcomers import NEW, after_service_alone, perform, reserve, shown_as_withheld
 
-from ddhcp.core.policy import Network, Policy, Profile, Subnet
+from ddhcp.core import events as e
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
-from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 ADDRESSES = set(range(0x0A000081, 0x0A0000FF))
 LEAD_S = 600
@@ -338,3 +341,71 @@ def test_a_new_server_does_not_take_a_block_that_fell_empty_during_its_claim_for
     lan.run_for(30)
     lan.arrive(RANGE_SIZE)
     assert [last_wait_s(lan, server) for server in (0, 1)] == [0, 0]
+
+
+def edit(lan, **settings):
+    for number in lan.running():
+        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, **settings)))
+    lan.run_for(20)
+
+
+def with_class(clients, seconds):
+    profile = Profile(lease_time_s=seconds)
+    return Policy(classes=(ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=profile),))
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("policy", [Policy(), with_class([800], 10 * LEASE_S)], ids=["plain", "with-a-class"])
+def test_an_ended_lease_waits_for_a_lease_time_that_was_raised_and_is_lowered_after_the_failure(survivor, policy):
+    lan = lan_with_leases(lease_time_s=900, policy=policy)
+    edit(lan, lease_time_s=LEASE_S)
+    lan.partition()
+    assert lan.renew(list(lan.held), at=1 - survivor) == {LEASE_S}
+    lan.kill(1 - survivor)
+    edit(lan, lease_time_s=900)
+    lan.declare_down(1 - survivor, at=survivor)
+    lan.run_for(1000)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+    assert last_wait_s(lan, survivor) == pytest.approx(LEASE_S - 1000, rel=0.03)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("steps", ["lower remove down", "lower down wait remove", "down lower wait remove restart"])
+def test_a_removed_reservation_waits_for_a_lease_time_that_is_lowered_after_the_failure(survivor, steps):
+    lan = lan_with_leases()
+    hosts = reserve(lan, sorted(ADDRESSES.difference(lan.held.values()))[::20])
+    lan.run_for(70)
+    lan.partition()
+    assert {lan.boot(host, at=1 - survivor) for host in hosts} == {LEASE_S}
+    lan.kill(1 - survivor)
+    actions = {
+        "lower": lambda: edit(lan, lease_time_s=900),
+        "remove": lambda: reserve(lan, []),
+        "down": lambda: lan.declare_down(1 - survivor, at=survivor),
+        "wait": lambda: lan.run_for(1000),
+        "restart": lambda: lan.start(survivor),
+    }
+    for step in steps.split():
+        actions[step]()
+    lan.run_for(1000)
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+    lan.run_for(last_wait_s(lan, survivor) + 30)
+    assert set(hosts.values()) <= {lan.held[client] for client in lan.arrive(RANGE_SIZE)}
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_class_lengthens_a_running_lease_only_in_contact_with_the_partner(survivor):
+    lan = lan_with_leases(lease_time_s=900)
+    clients, other = list(lan.held), 1 - survivor
+    edit(lan, policy=with_class(clients, LEASE_S))
+    assert lan.renew(clients[:2], at=other) == {LEASE_S}
+    lan.partition()
+    lan.run_for(80)
+    assert (lan.renew(clients[:2], at=other), lan.renew(clients[2:], at=other)) == ({LEASE_S}, {900})
+    lan.kill(other)
+    lan.declare_down(other, at=survivor)
+    lan.run_for(1000)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 2
+    assert lan.duplicates == []

@@ -152,8 +152,10 @@ class Partners(Component):
                 term_s = peer.known_terms.get(self._times.subnet_of(address)) or max(peer.known_terms.values())
                 known_s = min(known_s, term_s)
             # It waits for a stored lease by that lease's term, and by its own lease time for the subnet.
-            if peer.shorter_lease_s < NEVER and (lease := self._leases.binding(address)) is not None:
-                known_s = min(known_s, max(lease.term_s, peer.shorter_lease_s))
+            may_not_learn = peer.shorter_lease_s < NEVER or self.state(peer) is INTERRUPTED
+            if may_not_learn and (lease := self._leases.binding(address)) is not None:
+                default_s = min(peer.shorter_lease_s, self._times.lease_s(self._context.pool.index_of(address)))
+                known_s = min(known_s, max(lease.term_s, default_s))
         # A subnet's term leaves out the lease times of its reservations, which a partner knows by their leases.
         is_reserved = known_s < NEVER and self._leases.plan.reservation(address) is not None
         stored = self._leases.binding(address) if is_reserved else None

@@ -337,9 +337,7 @@ class Waits(Component):
         is_later = is_later and not self._partners.has_deaf_partner
         if is_later or not any(self._may_have_granted(each, lease, replicas) for each in replicas.members.values()):
             return Wait(RENEWALS, -math.inf)
-        index, lost_at = replicas.index, replicas.lost_at
-        by_default = min(lost_at + with_margin_s(self._times.lease_s(index)), self._times.leases_end_at(index, lost_at))
-        ends_at = max(lost_at + with_margin_s(lease.term_s), by_default)
+        ends_at = self._times.renewal_ends_at(lease, replicas.lost_at)
         return Wait(RENEWALS, max(ends_at, self._for_service_alone(replicas).ends_at))
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:

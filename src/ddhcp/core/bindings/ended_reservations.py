@@ -52,7 +52,7 @@ class EndedReservations(Component):
         for address, ended_at in self._unconfirmed.pop(index, {}).items():
             is_unheard = any(x.heard_at <= ended_at and not x.is_down for x in self._peers.partners.values())
             if is_unheard and self._is_unbound_and_dynamic(address):
-                self._keep_for_host(address, None, now)
+                self._keep_for_host(address, None, now, now)
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
         """Protect the addresses in blocks that are not stored, if a partner has failed without learning of the edit."""
@@ -87,7 +87,7 @@ class EndedReservations(Component):
         if (lease := self._leases.binding(address)) is not None:
             lease.since = None  # the partner may have the binding too, so its end needs agreement
         elif self._leases.plan.is_dynamic(address):
-            self._keep_for_host(address, peer.address if is_ours else None, now)
+            self._keep_for_host(address, peer.address if is_ours else None, now, now)
         elif is_ours:
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
@@ -98,18 +98,18 @@ class EndedReservations(Component):
         if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is not None:
             for node, at in lost.items():
                 self._replica_sets.list_loss(replicas, node, at)
-            self._keep_for_host(address, None, now)
+            self._keep_for_host(address, None, max(lost.values()), now)
 
     def _is_unbound_and_dynamic(self, address: Address) -> bool:
         return self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None
 
-    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
-        """Record an ended binding of the former host, whose key only the partner can know."""
+    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, lost_at: float, now: float) -> None:
+        """Record an ended binding of the former host, which only a partner lost at ``lost_at`` can know."""
         plan, kind = self._leases.plan, 0
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
             kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, kind)
         lease = self._leases.bind(address, key, keys.ia_chaddr(key) if kind else keys.NO_CHADDR, KEPT, now, _NAME)
-        lease.since, lease.term_s = None, self._times.longest_s(self._context.pool.index_of(address))
+        lease.since, lease.term_s = None, self._times.longest_at_s(self._context.pool.index_of(address), lost_at)
         lease.ipv6 = plan.binding6(address, key) if kind else None
         self._publisher.publish(address, REASSIGN, now, allocator)
