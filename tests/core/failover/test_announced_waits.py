@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from test_newcomers import NEW, after_service_alone, perform, reserve, shown_as_withheld
+from test_newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve, shown_as_withheld
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
@@ -408,4 +408,38 @@ def test_a_class_lengthens_a_running_lease_only_in_contact_with_the_partner(surv
     lan.declare_down(other, at=survivor)
     lan.run_for(1000)
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 2
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_silent_partner_keeps_its_share_for_a_lease_time_that_is_lowered_after_its_failure(survivor):
+    lan = after_unheard_leases(survivor)
+    lan.set_lease_time(60)
+    lan.run_for(300)
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_survivor_withholds_its_consent_for_a_lease_time_that_is_lowered_after_the_failure(survivor):
+    lan = after_service_alone(survivor)
+    lan.set_lease_time(900)
+    perform(lan, survivor, "retire join wait wait wait wait")
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("lost", [0, 1])
+def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_its_return(lost):
+    lan = lan_with_leases(lease_time_s=900)
+    edit(lan, lease_time_s=LEASE_S)
+    lan.partition()
+    assert lan.renew(list(lan.held), at=lost) == {LEASE_S}
+    lan.partition(False)
+    lan.restart(lost, type(lan.disks[lost])())
+    lan.run_for(30)
+    edit(lan, lease_time_s=900)
+    lan.run_for(2000)
+    lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []

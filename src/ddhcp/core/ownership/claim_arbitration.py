@@ -108,8 +108,11 @@ class ClaimArbitration(Component):
             return address == self._context.address
         if peer.is_down and now >= self._waits.for_share(peer, index).ends_at:
             return False
+        if not peer.is_unreachable:
+            return True
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-        return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
+        lease_s = max(self._times.longest_s(index), self._times.longest_at_s(index, alive_at))
+        return now < alive_at + self._context.exclusion_s(lease_s)
 
     def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""

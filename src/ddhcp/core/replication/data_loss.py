@@ -77,7 +77,7 @@ class DataLoss(Component):
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease of a block ends that this node can have granted and forgotten."""
-        return self.lost_by() + with_margin_s(self._times.longest_s(index))
+        return self._times.leases_end_at(index, self.lost_by())
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
         """Tell the members when this node knows all its running grants again. Returns when to recheck.
