@@ -1,10 +1,12 @@
 """A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
 
+import random
 from dataclasses import replace
 
 import pytest
 from test_newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve, shown_as_withheld
 
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
@@ -442,4 +444,20 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_i
     edit(lan, lease_time_s=900)
     lan.run_for(2000)
     lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("lost", [0, 1])
+def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_was_lowered_in_its_absence(lost):
+    lan = lan_with_leases()
+    lan.partition()
+    lan.run_for(LEASE_S / 2)
+    assert lan.renew(list(lan.held), at=lost) == {LEASE_S}
+    lan.kill(lost)
+    lan.partition(False)
+    lan.set_lease_time(900)
+    lan.nodes[lost] = Node(lan.shared_config(), random.Random(0))
+    lan.restart(lost, type(lan.disks[lost])())
+    lan.run_for(0.75 * LEASE_S)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
     assert lan.duplicates == []

@@ -45,7 +45,8 @@ class AddressTakeover(Component):
         complete_at = self._waits.for_full_copy(replicas).ends_at
         if may_lack and not is_whole and complete_at > now:
             return complete_at
-        if any(node != SELF and self._replica_sets.is_unmet(node) for node in replicas.members):
+        has_forgotten = lost_at is not None and not replicas.members[SELF].is_cleared
+        if has_forgotten or any(node != SELF and self._replica_sets.is_unmet(node) for node in replicas.members):
             self._times.note_joined(replicas.index, now)
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
         return math.inf

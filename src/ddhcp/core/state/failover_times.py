@@ -175,7 +175,7 @@ class FailoverTimes:
         return terms
 
     def note_joined(self, index: BlockIndex, now: float) -> None:
-        """Allow for the leases in a block of a member that this node has never met, whose lease time may differ."""
+        """Allow for the leases in a block whose past this node does not know, as they may have a former lease time."""
         for lease in self._leases.in_block(index):
             if lease.term_s and is_taken(lease.state) and self._leases.plan.is_dynamic(lease.address):
                 self._allow_for(self.subnet_of(lease.address), lease.term_s, now)
