@@ -9,10 +9,9 @@
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define GIVES_NO_CONSENT 1    /* for a lead time, the owner consents to no claim */
 #define DISCLAIMS_NOTHING 2   /* nor does it say that a consent which it got is unused */
-/* An assumption, which can be left out in the same way. */
-#define LOSS_IS_NOTICED 3     /* the owner learns of its loss before it answers either question */
+#define LOSS_IS_NOTICED 3     /* an answer counts only after the owner has had the message that shows a loss */
 #if defined(WITHOUT) && !WITHOUT
-#error WITHOUT names no rule or assumption
+#error WITHOUT names no rule
 #endif
 #ifndef WITHOUT
 #define WITHOUT 0
