@@ -20,6 +20,7 @@ from .partners import Partners
 from .standing import ALONE, WAITING, Standing
 
 SYNCHRONISES_WITHIN_S: Final = 15.0  # after an absence; by then a member has answered, or is unreachable
+RECOGNISES_WITHIN_S: Final = 3.0  # from the first contact until a peer is known as a partner
 ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
 
 # The addresses that a wait withholds.
@@ -171,6 +172,12 @@ class Waits(Component):
     def may_doubt_own_share(self, now: float) -> bool:
         """Return False if that wait runs in no subnet."""
         return self._partners.was_replaced or now < self._context.absence.forgotten_leases_until
+
+    def may_have_forgotten_claims(self, now: float) -> bool:
+        """Return whether this node cannot tell a peer that a block is not its own (``model/consents.pml``)."""
+        absence = self._context.absence
+        may_have_partner = self._context.has_partner or now < absence.loss_noticed_at + RECOGNISES_WITHIN_S
+        return may_have_partner and now < absence.forgotten_leases_until
 
     def for_left_share(self, index: BlockIndex) -> Wait:
         """Return the wait after a clean stop: partners that serve without this node claim its share unasked."""

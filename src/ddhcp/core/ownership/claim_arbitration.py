@@ -304,7 +304,8 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        if self._silent_since_pause(now) or not (was_owner or self._waits.knows_own_share(index, now)):
+        is_informed = self._waits.knows_own_share(index, now) and not self._waits.may_have_forgotten_claims(now)
+        if self._silent_since_pause(now) or not (was_owner or is_informed):
             return False
         arbiters = self._arbiters_of(index, now)
         if uses_arbiters(peer) and self._context.address not in arbiters:
@@ -344,6 +345,12 @@ class ClaimArbitration(Component):
         granted = self._granted.get(index)
         if granted is not None and now > max(granted[1], self._verified_at.get(index, 0.0)) + SILENT_S:
             self._verify_consent(index, now)
+
+    def disclaimed(self, blocks: Iterable[BlockIndex], now: float) -> tuple[BlockIndex, ...]:
+        """Return those of some blocks for which this node is sure to need no consent that it was given."""
+        if self._waits.may_have_forgotten_claims(now):
+            return ()
+        return for_one_hello([x for x in blocks if x not in self._table.ours and x not in self._table.claiming])
 
     def note_disclaimed(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""

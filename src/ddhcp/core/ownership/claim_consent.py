@@ -44,7 +44,7 @@ class ClaimConsent(Component):
             self._on_answer(message, blocks, peer, now)
             return ()
         if message.are_doubted:
-            return for_one_hello([x for x in blocks if x not in self._table.ours and x not in self._table.claiming])
+            return self._arbitration.disclaimed(blocks, now)
         return self._consent_to(blocks, peer, now, are_owned=message.are_owned)
 
     def _on_answer(self, message: Hello, blocks: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:

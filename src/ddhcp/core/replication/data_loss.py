@@ -27,7 +27,7 @@ class DataLoss(Component):
         super().__init__(state)
         self._standing = standing
         self._sequence = self._started_with = 0
-        self._advanced_at = self._detected_at = -math.inf
+        self._advanced_at = -math.inf
         self._lost_before = -math.inf  # the latest loss that an earlier process has detected
         self._has_written = True
 
@@ -66,14 +66,15 @@ class DataLoss(Component):
 
     def is_relearning(self, now: float) -> bool:
         """Return whether a loss or rollback of the lease store was detected a moment ago."""
-        return now < self._detected_at + RELEARNING_S
+        return now < self._context.absence.loss_noticed_at + RELEARNING_S
 
     def lost_by(self) -> float:
         """Return the latest instant at which this node can have lost records.
 
         A store without a commit sequence has never been used with a peer, so it may replace one that was lost.
         """
-        return max(self._detected_at, self._lost_before if self._started_with else self._context.started_at)
+        earlier_at = self._lost_before if self._started_with else self._context.started_at
+        return max(self._context.absence.loss_noticed_at, earlier_at)
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease of a block ends that this node can have granted and forgotten."""
@@ -97,9 +98,9 @@ class DataLoss(Component):
         """Rejoin all replica sets as a member that has lost its lease records."""
         if self.is_relearning(now):
             return
-        self._detected_at = now
         lead_s = min(self._context.config.lead_time_s, self._context.longest_term_s)
         absence = self._context.absence
+        absence.loss_noticed_at = now
         absence.forgotten_leases_until = max(self._context.started_at, absence.clock_resumed_at) + with_margin_s(lead_s)
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():

@@ -92,6 +92,13 @@ class Channels(Component):
             return False
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
+    def may_be_unaware_of_loss(self, peer: Peer, incarnation: bytes) -> bool:
+        """Return whether a partner's process has yet to acknowledge a segment, which would show it a lost store."""
+        channel = self._channels.get(peer.address)
+        if channel is None or not peer.partner_address:
+            return False
+        return channel.incarnation != incarnation or channel.acknowledged_at <= channel.restarted_at
+
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
         return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
