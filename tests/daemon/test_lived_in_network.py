@@ -158,6 +158,7 @@ def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_ser
     survivor.json("reserve", "--remove", host)
     for address in reserved:
         assert re.search("was reserved.*withheld for another 7d", explained(lived_in, 0, address))
+        assert "is over" not in survivor.ctl("explain", address)
     assert "Expired and released addresses are withheld" in str(survivor.json("status")["problems"])
     assert "kept" in survivor.ctl("leases")
     lived_in.start(0)

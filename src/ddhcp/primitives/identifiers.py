@@ -23,3 +23,4 @@ MAX_SLOT: Final = (1 << 62) - 1  # compiled code keeps numbers up to this in a m
 NO_ADDRESS: Final = Address(0)  # 0.0.0.0, where a field may hold an address
 HOME_SCOPE: Final = ScopeNumber(0)  # what the subnets leave of the home prefix
 NO_PEER: Final = NodeIdentity(b"")  # where a field may name a peer: this node, or none
+FORMER_HOST: Final = "former-host"  # in lists of leases, for the unknown holder of an address that was reserved

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
 from ...dhcp import keys
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import FORMER_HOST, Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
 from ..ipv6.prefix import BITS
 from ..pool import FIRST_SLOT
@@ -15,8 +14,6 @@ from ..state.lease import KEPT, SELF
 from ..state.replica_sets import NOBODY
 from .record_publisher import REASSIGN, Publisher
 from .unclaimed_blocks import UnclaimedBlocks
-
-_NAME: Final = b"former-host"  # in lists of leases
 
 
 class EndedReservations(Component):
@@ -109,7 +106,8 @@ class EndedReservations(Component):
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
             kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, kind)
-        lease = self._leases.bind(address, key, keys.ia_chaddr(key) if kind else keys.NO_CHADDR, KEPT, now, _NAME)
+        chaddr = keys.ia_chaddr(key) if kind else keys.NO_CHADDR
+        lease = self._leases.bind(address, key, chaddr, KEPT, now, FORMER_HOST.encode())
         lease.since, lease.term_s = None, self._times.longest_at_s(self._context.pool.index_of(address), lost_at)
         lease.ipv6 = plan.binding6(address, key) if kind else None
         self._publisher.publish(address, REASSIGN, now, allocator)
