@@ -91,9 +91,15 @@ class ExtensionDispatcher:
 
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Pass a HELLO message to all components that track peers or consent to claims."""
-        components, described = self._components, _description(peer)
-        is_informed = message.wants_answer or not components.channels.may_be_unaware_of_loss(peer, message.incarnation)
-        blocks = message.blocks if is_informed else ()
+        components, blocks = self._components, message.blocks
+        described = _description(peer)
+        if (
+            blocks
+            and not message.wants_answer
+            and components.channels.may_be_unaware_of_loss(peer, message.incarnation)
+        ):
+            blocks = ()  # this node asks again
+            components.channels.greet(peer, now)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
         is_new = components.discovery.on_hello(message, peer, now, consents, is_multicast=is_multicast)
         if not peer.is_ddhcp:

@@ -289,10 +289,12 @@ class ClaimArbitration(Component):
         granted = self._granted.get(index)
         if granted is None:
             return False
-        peer = self._peers.get(granted[0])
-        if now < granted[1] + self._context.silence_s and (
-            peer is None or now < self._waits.for_share(peer, index).ends_at
-        ):
+        node, since = granted
+        if (peer := self._peers.get(node)) is None:
+            may_use = node not in self._peers.retired  # such a peer is removed after its wait
+        else:
+            may_use = now < self._waits.for_share(peer, index).ends_at
+        if may_use and now < since + self._context.silence_s:
             return True
         self._revoke(index, now)
         return False
