@@ -461,3 +461,24 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_was_lowered_in_its
     lan.run_for(0.75 * LEASE_S)
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
     assert lan.duplicates == []
+
+
+@pytest.mark.parametrize(("seed", "lost"), [(1, 0), (3, 1)])
+def test_a_server_announces_no_wait_for_a_block_in_which_it_has_no_free_address(seed, lost):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8), seed=seed, lease_time_s=120, lead_time_s=60, heartbeat_s=5)
+    lan.arrive(2)
+    lan.partition(splits_lan=False)
+    lan.run_for(30)
+    lan.renew(list(lan.held))
+    lan.arrive(7)
+    lan.feed(lost, e.Stop())
+    lan.run_for(3)
+    lan.restart(lost, type(lan.disks[lost])())
+    lan.arrive(70, at=1 - lost)
+    lan.run_for(10)
+    lan.partition(False)
+    lan.run_for(10)
+    assert last_wait_s(lan, lost) > 0
+    for server in (0, 1):
+        explained_s = max((wait.ends_s for wait in shown_as_withheld(lan, server).values()), default=0)
+        assert last_wait_s(lan, server) == pytest.approx(explained_s, abs=5)

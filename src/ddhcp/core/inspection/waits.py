@@ -157,13 +157,17 @@ class WaitInspection(Component):
         leases = self._leases
         for replicas in self._replica_sets.all():
             index = replicas.index
-            yield index, self._for_own(replicas)
-            if any(not replicas.has_live(x) and x != NOBODY and leases.unbound_at(index, x) for x in replicas.members):
+            if now < (own := self._for_own(replicas)).ends_at and self._has_free(SELF, index):
+                yield index, own
+            if any(not replicas.has_live(x) and x != NOBODY and self._has_free(x, index) for x in replicas.members):
                 yield index, self._waits.for_takeover(replicas)
             for lease in leases.in_block(index) if replicas.lost_at > -math.inf and leases.has_ended(index) else ():
                 if _is_over(lease, now) and self._is_subject(lease.address, lease, now):
                     yield index, self._waits.for_binding(lease, replicas)
         yield from self._by_unclaimed_block(now)
+
+    def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
+        return any(map(self._leases.plan.is_in_ranges, self._leases.unbound_at(index, node)))
 
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One block stands for the others of its scope that have the same."""
