@@ -223,5 +223,5 @@ def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) ->
     lived_in.start(1)
     lived_in.manage_anew(1)
     lived_in.pass_time(30)
-    assert "cellar is configured differently: failover.lead-time (600 s here, 3600 s there)" in said(0)
+    assert "cellar is configured differently: failover.lead-time (600 s here, 3600 s there), so" in said(0)
     assert "attic is configured differently: failover.lead-time (3600 s here, 600 s there)" in said(1)

@@ -102,7 +102,7 @@ RENEWALS: Final = Reason(
     ENDED,
     "a server that is down or has lost its store may have renewed them",
     "a lease time",
-    "that server has answered no client since the two were last in contact",
+    "that server, before it failed, answered no client while out of contact with its partners",
 )
 REASONS: Final = {
     each.name: each

@@ -117,7 +117,8 @@ def disagreements(node: Node, lead_times: Mapping[NodeIdentity, int], now: float
     """Report the peers that are configured differently. ``lead_times``: theirs, where it is not this node's."""
     differences = node.subnets.differences()
     for address, lead_s in lead_times.items():
-        text = f"{LEAD_TIME.key} ({node.config.lead_time_s} s here, {lead_s} s there)"
+        values = f"{node.config.lead_time_s} s here, {lead_s} s there"
+        text = f"{LEAD_TIME.key} ({values}), so a takeover may give one address to two devices"
         differences[address] = (*differences.get(address, ()), text)
     if not differences:
         return
