@@ -93,11 +93,8 @@ class ExtensionDispatcher:
         """Pass a HELLO message to all components that track peers or consent to claims."""
         components, blocks = self._components, message.blocks
         described = _description(peer)
-        if (
-            blocks
-            and not message.wants_answer
-            and components.channels.may_be_unaware_of_loss(peer, message.incarnation)
-        ):
+        is_answer = bool(blocks) and not message.wants_answer
+        if is_answer and components.channels.may_be_unaware_of_loss(peer, message.incarnation):
             blocks = ()  # this node asks again
             components.channels.greet(peer, now)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()

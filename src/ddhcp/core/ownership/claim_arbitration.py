@@ -349,7 +349,7 @@ class ClaimArbitration(Component):
             self._verify_consent(index, now)
 
     def disclaimed(self, blocks: Iterable[BlockIndex], now: float) -> tuple[BlockIndex, ...]:
-        """Return those of some blocks for which this node is sure to need no consent that it was given."""
+        """Return the blocks among these that this node is sure neither to own nor to claim."""
         if self._waits.may_have_forgotten_claims(now):
             return ()
         return for_one_hello([x for x in blocks if x not in self._table.ours and x not in self._table.claiming])
