@@ -20,7 +20,6 @@ from support.lived_in.network import (
     PREFIX,
     SERVERS,
     newcomer,
-    shared_configuration,
 )
 from support.lived_in.virtual import LivedInLan, lived_in
 
@@ -174,12 +173,7 @@ def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_ser
 
 @pytest.mark.slow
 def test_a_replacement_names_the_survivor_whose_wait_it_cannot_end(lived_in: LivedInLan) -> None:
-    lived_in.stop(0)
-    lived_in.kill(1)
-    lived_in.start(0)
-    survivor = lived_in.manage_anew(0)
-    survivor.ask("config-apply", toml=shared_configuration("client0"))
-    survivor.json("retire", "cellar")
+    survivor = lived_in.retire_after_service_alone()
     survivor.json("config", "set", "lease-time=30d", "--yes")
     lived_in.join()
     own, new = (max(x["ends_s"] for x in lived_in.servers[n].json("status")["redundancy"]["waits"]) for n in (0, 2))

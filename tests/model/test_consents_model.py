@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from support.models import check, rules_of
+from support.models import assert_safe, counterexample, rules_of
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_lost_disk_gives_no_block_with_leases_to_the_partner() -> None:
-    result = check("consents", "-O0")
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert_safe("consents")
 
 
 @pytest.mark.parametrize("rule", rules_of("consents"))
 def test_omitting_a_rule_for_consents_gives_a_duplicate(rule: str) -> None:
-    result = check(f"consents WITHOUT={rule}", "-O0")
-    assert result.returncode == 1, result.stdout + result.stderr
-    assert "starts with a new disk" in result.stdout
+    steps = counterexample(f"consents WITHOUT={rule}")
+    assert "starts with a new disk" in steps

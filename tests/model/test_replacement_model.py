@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.models import check, rules_of
+from support.models import assert_safe, counterexample, rules_of
 
 pytestmark = pytest.mark.slow
 
@@ -14,13 +14,11 @@ NEEDED_IN = {"NEWCOMER_ASKS": "RETURNS=1", "FORMER_HOST_IS_BOUND": "RESERVED=1"}
 
 @pytest.mark.parametrize("variant", ["", *NEEDED_IN.values()])
 def test_no_lease_of_the_old_server_is_given_to_another_client(variant: str) -> None:
-    result = check(f"replacement {variant}", "-O0")
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert_safe(f"replacement {variant}")
 
 
 @pytest.mark.parametrize("rule", RULES)
 def test_omitting_a_rule_for_a_replacement_gives_a_duplicate(rule: str) -> None:
-    result = check(f"replacement {NEEDED_IN.get(rule, '')} WITHOUT={rule}", "-O0")
-    assert result.returncode == 1, result.stdout + result.stderr
-    assert "to client 1" in result.stdout
-    assert "to client 2" in result.stdout
+    steps = counterexample(f"replacement {NEEDED_IN.get(rule, '')} WITHOUT={rule}")
+    assert "to client 1" in steps
+    assert "to client 2" in steps

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from support.models import check, rules_of
+from support.models import assert_safe, counterexample, rules_of
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_server_that_was_cut_off_leases_no_address_of_a_lost_partner_twice() -> None:
-    result = check("shares", "-O0")
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert_safe("shares")
 
 
 @pytest.mark.parametrize("rule", rules_of("shares"))
 def test_omitting_a_rule_for_shares_gives_a_duplicate(rule: str) -> None:
-    result = check(f"shares WITHOUT={rule}", "-O0")
-    assert result.returncode == 1, result.stdout + result.stderr
-    assert "the witness stores the lease" in result.stdout
+    steps = counterexample(f"shares WITHOUT={rule}")
+    assert "the witness stores the lease" in steps

@@ -6,7 +6,6 @@ import pytest
 from playwright.sync_api import expect
 
 from support.browser import chromium, visit
-from support.lived_in.network import shared_configuration
 from support.lived_in.virtual import LivedInLan, lived_in
 
 __all__ = ["lived_in"]
@@ -15,12 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("isolated")]
 
 
 def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_status(lived_in: LivedInLan) -> None:
-    lived_in.stop(0)
-    lived_in.kill(1)
-    lived_in.start(0)
-    survivor = lived_in.manage_anew(0)
-    survivor.ask("config-apply", toml=shared_configuration("client0"))
-    survivor.json("retire", "cellar")
+    survivor = lived_in.retire_after_service_alone()
     lived_in.join()
     with chromium() as browser:
         for server in (survivor, lived_in.servers[2]):

@@ -21,3 +21,16 @@ def rules_of(model: str) -> list[str]:
 def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
     command = ["sh", str(MODEL / "check"), *parameters.split()]
     return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
+
+
+def assert_safe(parameters: str) -> None:
+    """Require that a small model has no counterexample."""
+    result = check(parameters, "-O0")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+def counterexample(parameters: str) -> str:
+    """Return the counterexample that a small model must have."""
+    result = check(parameters, "-O0")
+    assert result.returncode == 1, result.stdout + result.stderr
+    return result.stdout

@@ -12,6 +12,7 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 7200
@@ -69,10 +70,20 @@ class VirtualLan(VirtualSwarm):
         """Return the configuration that a joining server receives."""
         return self.nodes[self.running()[0]].config
 
-    def set_lease_time(self, seconds, servers=None):
-        """Change the lease time in the files of some servers, or of all that run."""
+    def reconfigure(self, servers=None, **settings):
+        """Change settings in the files of some servers, or of all that run."""
         for number in self.running() if servers is None else servers:
-            self.feed(number, e.Reconfigure(replace(self.nodes[number].config, lease_time_s=seconds)))
+            self.feed(number, e.Reconfigure(replace(self.nodes[number].config, **settings)))
+
+    def set_lease_time(self, seconds, servers=None):
+        """Like :meth:`reconfigure`, for the default lease time."""
+        self.reconfigure(servers, lease_time_s=seconds)
+
+    def restart_with_new_disk(self, number, config=None):
+        """Start a server from an empty disk, with its former configuration or another."""
+        if config is not None:
+            self.nodes[number] = Node(config, random.Random(0))
+        self.restart(number, Disk())
 
     def join(self, unconfigured_s=5):
         """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it is configured."""

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
@@ -33,8 +31,7 @@ class WatchedLan(VirtualLan):
 
     def edit(self, policy, at=None):
         """Reload one server or all with another policy."""
-        for number in range(len(self.nodes)) if at is None else [at]:
-            self.feed(number, e.Reconfigure(replace(self.nodes[number].config, policy=policy)))
+        self.reconfigure(range(len(self.nodes)) if at is None else [at], policy=policy)
         self.run_for(10)
 
     def tell(self, kind, client, at=None, *, source=0, to=c.BROADCAST_ADDRESS, wait_s=3.0, **fields):

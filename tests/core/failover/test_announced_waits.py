@@ -1,12 +1,8 @@
 """A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
 
-import random
-from dataclasses import replace
-
 import pytest
 from test_newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve, shown_as_withheld
 
-from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
@@ -187,8 +183,7 @@ def test_a_reservation_that_the_lost_server_never_knew_is_free_once_it_is_remove
 
 def test_a_server_with_a_new_disk_shows_its_wait_for_the_unclaimed_blocks():
     lan = lan_with_leases()
-    disk = lan.disks[0] = type(lan.disks[0])()
-    lan.restart(0, disk)
+    lan.restart_with_new_disk(0)
     lan.run_for(30)
     lan.kill(1)
     assert lan.arrive(1) == []
@@ -322,10 +317,11 @@ def test_after_a_power_cut_a_lowered_lease_time_counts_if_the_longer_leases_had_
 
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
-def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined(survivor):
+@pytest.mark.parametrize("steps", ["retire join kill survivor-down wait wait", "retire join wait wait wait wait"])
+def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined(survivor, steps):
     lan = after_service_alone(survivor)
     lan.set_lease_time(900)
-    perform(lan, survivor, "retire join kill survivor-down wait wait")
+    perform(lan, survivor, steps)
     lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []
 
@@ -346,8 +342,7 @@ def test_a_new_server_does_not_take_a_block_that_fell_empty_during_its_claim_for
 
 
 def edit(lan, **settings):
-    for number in lan.running():
-        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, **settings)))
+    lan.reconfigure(**settings)
     lan.run_for(20)
 
 
@@ -422,16 +417,6 @@ def test_a_silent_partner_keeps_its_share_for_a_lease_time_that_is_lowered_after
     assert lan.duplicates == []
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("survivor", [0, 1])
-def test_a_survivor_withholds_its_consent_for_a_lease_time_that_is_lowered_after_the_failure(survivor):
-    lan = after_service_alone(survivor)
-    lan.set_lease_time(900)
-    perform(lan, survivor, "retire join wait wait wait wait")
-    lan.arrive(RANGE_SIZE)
-    assert lan.duplicates == []
-
-
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_its_return(lost):
     lan = lan_with_leases(lease_time_s=900)
@@ -439,7 +424,7 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_i
     lan.partition()
     assert lan.renew(list(lan.held), at=lost) == {LEASE_S}
     lan.partition(False)
-    lan.restart(lost, type(lan.disks[lost])())
+    lan.restart_with_new_disk(lost)
     lan.run_for(30)
     edit(lan, lease_time_s=900)
     lan.run_for(2000)
@@ -456,8 +441,7 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_was_lowered_in_its
     lan.kill(lost)
     lan.partition(False)
     lan.set_lease_time(900)
-    lan.nodes[lost] = Node(lan.shared_config(), random.Random(0))
-    lan.restart(lost, type(lan.disks[lost])())
+    lan.restart_with_new_disk(lost, lan.shared_config())
     lan.run_for(0.75 * LEASE_S)
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
     assert lan.duplicates == []
@@ -473,7 +457,7 @@ def test_a_server_announces_no_wait_for_a_block_in_which_it_has_no_free_address(
     lan.arrive(7)
     lan.feed(lost, e.Stop())
     lan.run_for(3)
-    lan.restart(lost, type(lan.disks[lost])())
+    lan.restart_with_new_disk(lost)
     lan.arrive(70, at=1 - lost)
     lan.run_for(10)
     lan.partition(False)

@@ -1,15 +1,13 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
-A history avoids only what "Limits" in docs/how-to/two-servers.md lists.
+A history leaves out the combinations of steps that can lead to a situation under "Limits" in
+docs/how-to/two-servers.md, also where their timing would be harmless.
 """
 
 import random
-from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node
-from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
 from ddhcp.core.pool import Pool
 from support.virtual_lan import RANGE_SIZE, VirtualLan, mac
@@ -39,9 +37,7 @@ class History:
             reservations=tuple(Reservation((mac(host),), address=x) for host, x in self.hosts.items()),
             classes=(ClientClass("some", mac_prefixes=tuple(map(mac, IN_CLASS)), profile=profile),),
         )
-        for number in self.lan.running():
-            config = replace(self.lan.nodes[number].config, lease_time_s=self.times_s["default"], policy=policy)
-            self.lan.feed(number, e.Reconfigure(config))
+        self.lan.reconfigure(lease_time_s=self.times_s["default"], policy=policy)
         self.lan.run_for(70)
 
     def edit(self):
@@ -73,8 +69,7 @@ class History:
         self.configure()
 
     def reinstall(self):
-        self.lan.nodes[self.lost] = Node(self.lan.shared_config(), random.Random(0))
-        self.lan.restart(self.lost, type(self.lan.disks[self.lost])())
+        self.lan.restart_with_new_disk(self.lost, self.lan.shared_config())
 
     def come_back(self):
         self.lan.restart(self.lost)

@@ -25,7 +25,7 @@ def test_a_claim_that_ends_beyond_a_cut_is_not_forgotten_with_the_disk(lost, see
     assert len(lan.arrive(60, at=lost)) == 60
     lan.kill(lost)
     lan.partition(False)
-    lan.restart(lost, type(lan.disks[lost])())
+    lan.restart_with_new_disk(lost)
     lan.run_for(30)
     lan.arrive(RANGE_SIZE)
     assert lan.duplicates == []

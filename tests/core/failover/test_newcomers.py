@@ -1,7 +1,5 @@
 """A server that joins while another is missing leaves alone what that one may have claimed unheard."""
 
-from dataclasses import replace
-
 import pytest
 
 from ddhcp.core import events as e
@@ -243,8 +241,7 @@ def reserve(lan, addresses):
     """Reserve each address for a new host on the running servers, and return the hosts with their addresses."""
     hosts = dict(enumerate(addresses, 900))
     policy = Policy(reservations=tuple(Reservation((mac(host),), address=x) for host, x in hosts.items()))
-    for number in set(range(len(lan.nodes))) - lan.stopped:
-        lan.feed(number, e.Reconfigure(replace(lan.nodes[number].config, policy=policy)))
+    lan.reconfigure(policy=policy)
     lan.run_for(20)
     return hosts
 

@@ -46,6 +46,16 @@ class LivedInLan(ManagedLan6):
         self.residents.renew_short_leases()
         self.pass_time(5)
 
+    def retire_after_service_alone(self) -> Server:
+        """Let "cellar" die while "attic" is stopped, and retire it there. Returns the survivor."""
+        self.stop(0)
+        self.kill(1)
+        self.start(0)
+        survivor = self.manage_anew(0)
+        survivor.ask("config-apply", toml=shared_configuration("client0"))
+        survivor.json("retire", "cellar")
+        return survivor
+
     def join(self, unconfigured_s: float = 5) -> None:
         """Add the server "garage", which gets the shared configuration from its peers before it serves its links."""
         new = len(self.nodes)
