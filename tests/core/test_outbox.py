@@ -240,3 +240,8 @@ def test_a_failed_commit_cancels_the_announcement_waiting_for_it() -> None:
     assert driver.withheld_count == 1, "the ACK queued during the failed commit"
     driver.perform(factory.renewed(3), 0.0)
     assert len(driver.executed) == 1, "nothing waits any more"
+
+
+def test_the_commit_of_an_earlier_row_does_not_release_the_ack_of_a_later_one() -> None:
+    driver = run_steps([("grant", 1), ("begin", 1), ("grant", 1), ("ok", 1), ("renew", 1)])
+    assert [effect.payload for effect in driver.executed if isinstance(effect, SendDhcp)] == [b"1"]
