@@ -6,12 +6,12 @@ stored. These files never change; a new release gets a new directory.
 
 from __future__ import annotations
 
-import argparse
 import importlib
 import inspect
 import shutil
 import sqlite3
 from collections.abc import Iterator
+from contextlib import closing
 from operator import attrgetter
 from pathlib import Path
 from typing import cast
@@ -20,26 +20,23 @@ import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.core.policy import Policy
-from ddhcp.ctl.main import build_parser as ctl
-from ddhcp.daemon.api.commands import Api, Host
+from ddhcp.daemon.alerts import saved_state
+from ddhcp.daemon.api.findings import FINDINGS
 from ddhcp.daemon.api.registered_addresses import RegisteredAddresses
-from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
-from ddhcp.daemon.logs.recent import RecentEvents
+from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.first_use import FirstUseTimes
-from ddhcp.install import build_parser as install
-from ddhcp.migrate.main import build_parser as importer
-from ddhcp.plan.main import build_parser as plan
+from ddhcp.daemon.shared_config.labels import label_of
 from ddhcp.settings import parse
-from ddhcp.settings.schema import ENTRIES, SETTINGS
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
+from support import public_names
 from support.dhcp6 import SUBNET
+from support.shared_config import unstarted_manager
 
-TESTS = Path(__file__).parent
-PROMISES = TESTS / "promises"
-RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748", "e2968623")
+PROMISES = Path(__file__).parent / "promises"
+RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748", "e2968623", "32aa08c1")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
@@ -69,17 +66,8 @@ def test_python_names_take_the_same_arguments(name: str, expected: list[str]) ->
     assert needed <= {each.strip("*") for each in expected}
 
 
-def flags(program: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for name, each in action.choices.items():
-                yield from flags(f"{program} {name}", each)
-        yield from ((program, flag) for flag in action.option_strings)
-
-
 def test_commands_take_the_same_flags() -> None:
-    parsers = {"ddhcp": daemon, "ddhcpctl": ctl, "ddhcp-import": importer, "ddhcp-install": install, "ddhcp-plan": plan}
-    current = {flag for program, build in parsers.items() for flag in flags(program, build())}
+    current = {(command, flag) for command, spellings in public_names.flags() for flag in spellings}
     for program, rest in promised("command"):
         command = " ".join([program, *(word for word in rest if word[0] != "-")])
         assert {(command, word) for word in rest if word[0] == "-"} <= current
@@ -91,9 +79,7 @@ def test_every_setting_is_read(name: str) -> None:
 
 
 def test_settings_keep_their_keys() -> None:
-    keys = {setting.key for setting in SETTINGS}
-    keys |= {f"{table.name}.{setting.name}" for table in ENTRIES for setting in (*table.settings, *table.profile)}
-    assert {name for name, _ in promised("setting")} <= keys
+    assert {name for name, _ in promised("setting")} <= public_names.setting_keys()
 
 
 def test_http_routes_and_their_answers_have_the_same_fields() -> None:
@@ -106,8 +92,12 @@ def test_http_routes_and_their_answers_have_the_same_fields() -> None:
 
 
 def test_the_control_socket_takes_the_same_commands() -> None:
-    api = Api(cast(Node, None), cast(Host, None), RecentEvents())
-    assert {name for name, _ in promised("control")} <= set(api.commands)
+    assert {name for name, _ in promised("control")} <= public_names.control_commands()
+
+
+def test_findings_keep_their_names() -> None:
+    """Metrics, the hook and the stored alerts carry these names."""
+    assert {name for name, _ in promised("finding")} <= set(FINDINGS)
 
 
 def test_logged_events_have_the_same_fields() -> None:
@@ -116,11 +106,9 @@ def test_logged_events_have_the_same_fields() -> None:
 
 
 def test_metrics_have_the_same_labels() -> None:
-    """Another test checks docs/metrics.md against the exported metrics."""
-    rows = [line.split("|") for line in (TESTS.parent / "docs/metrics.md").read_text().splitlines() if "|" in line]
-    current = {row[1].strip(" `"): set(row[2].replace("`", "").replace(",", " ").split()) for row in rows}
+    current = public_names.metric_labels()
     for name, labels in promised("metric"):
-        assert set(labels) <= current[name], name
+        assert set(labels) <= set(current[name]), name
 
 
 def restore(dump: str, directory: Path) -> Path:
@@ -248,6 +236,58 @@ def test_a_database_of_the_fifth_release_loads_completely(dump: str, has_resigne
         assert [len(x.members) for x in found.replica_sets] == [2] * 6
         assert (len(found.leases), contents.skipped) == (75, 0)
         assert [x.hostname for x in read_periods(path, HistoryQuery(0x0A090006))] == [b"visitor"]
+
+
+@pytest.mark.parametrize("dump", ["store.sql", "store-stopped.sql", "store-partner-down.sql"])
+def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: Path) -> None:
+    """The lived-in pair: cellar after a crash and after a clean stop, and attic while its takeover is pending."""
+    path = restore(f"32aa08c1/{dump}", tmp_path)
+    with closing(sqlite3.connect(path)) as db:
+        rows = db.execute("select address, identity, hostname, stamp, peer_stamps from lease").fetchall()
+    is_survivor = dump == "store-partner-down.sql"
+    for _ in ("migrate", "reopen"):
+        store = SqliteStore(path, Pool(0xC0A80100, 24, 32))
+        contents = store.load()
+        store.close()
+        found = contents.start_event()
+        assert {(x.address, x.identity, x.hostname, x.stamp, x.peer_stamps) for x in found.leases} == set(rows)
+        assert sum(x.state == "leased" for x in found.leases) == (52 if is_survivor else 51)
+        assert found.node.has_resigned == (dump == "store-stopped.sql")
+        (partner,) = found.peers
+        assert (partner.name, partner.is_down) == ("cellar" if is_survivor else "attic", is_survivor)
+        assert (partner.served_until is not None) == is_survivor
+        lost_at = {x.lost_at for each in found.replica_sets for x in each.members if x.node == partner.address}
+        assert lost_at == {partner.served_until}
+        assert contents.skipped == 0
+
+
+def test_the_shared_configuration_of_the_sixth_release_loads_completely(tmp_path: Path) -> None:
+    shutil.copy(PROMISES / "32aa08c1/store.config", tmp_path)
+    effective = unstarted_manager(store=tmp_path / "store").effective
+    policy = effective.config.policy
+    assert (effective.rejected, effective.config.lease_time_s) == ({}, 7 * 86400)
+    assert {each.name for each in policy.subnets} >= {"home", "guests", "annex", "annex-overflow"}
+    assert ([each.name for each in policy.classes], len(policy.reservations)) == (["phones"], 6)
+    assert label_of(effective.shared, bytes.fromhex("02005e100001")) == "Living room TV"
+
+
+def test_the_state_of_alerts_loads_completely() -> None:
+    state = saved_state.load(PROMISES / "32aa08c1/store.alerts")
+    undelivered = [("no-router-advertisement", "eth0"), ("peer-missing", "cellar")]
+    assert {key: [each.key for each in alerts] for key, alerts in state.items()} == {
+        "59f2d73c215be3ba": undelivered,
+        saved_state.SENT: [*undelivered, ("alerts-failing", "URL 1 (json)")],
+        saved_state.UNSENT: [("leases-unreplicated", "")],
+    }
+
+
+def test_the_name_files_of_the_sixth_release_load_completely(tmp_path: Path) -> None:
+    text = (PROMISES / "32aa08c1/store.names").read_text()
+    holders = FirstUseTimes(text)
+    assert len(holders) == len(text.splitlines())
+    assert holders.record("terminal", ("02005e100008", ""), 1799000000000) == 1798572583575
+    journal = Journal(restore("32aa08c1/dns-journal.sql", tmp_path))
+    assert [str(each.ip) for each in journal.load()] == ["10.0.0.129", "2001:db8::81"]
 
 
 def test_the_file_of_registered_addresses_loads_completely(tmp_path: Path) -> None:

@@ -1,0 +1,116 @@
+"""The public names of this checkout, as lines of ``tests/promises/RELEASE/names.txt``."""
+
+from __future__ import annotations
+
+import argparse
+import enum
+import importlib
+import inspect
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import cast
+
+from ddhcp.core import Node
+from ddhcp.ctl.main import build_parser as ctl
+from ddhcp.daemon.api.commands import Api, Host
+from ddhcp.daemon.api.findings import FINDINGS
+from ddhcp.daemon.cli import build_parser as daemon
+from ddhcp.daemon.http.openapi import description
+from ddhcp.daemon.logs.catalogue import BY_NAME
+from ddhcp.daemon.logs.recent import RecentEvents
+from ddhcp.daemon.setup.arguments import build_parser as setup
+from ddhcp.install import build_parser as install
+from ddhcp.migrate.main import build_parser as importer
+from ddhcp.plan.main import build_parser as plan
+from ddhcp.settings.schema import ENTRIES, SETTINGS
+
+_PARSERS = (
+    ("ddhcp", daemon),
+    ("ddhcp", setup),
+    ("ddhcpctl", ctl),
+    ("ddhcp-import", importer),
+    ("ddhcp-install", install),
+    ("ddhcp-plan", plan),
+)
+_CORE_MODULES = ("node", "events", "effects", "config", "policy", "pool", "records", "views")
+
+
+def flags() -> Iterator[tuple[str, list[str]]]:
+    """Yield each command with the spellings of one of its flags."""
+
+    def walk(command: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, list[str]]]:
+        for action in parser._actions:
+            if isinstance(action, argparse._SubParsersAction):
+                for name, each in action.choices.items():
+                    yield from walk(f"{command} {name}", each)
+            elif action.option_strings:
+                yield command, list(action.option_strings)
+
+    for program, build in _PARSERS:
+        yield from walk(program, build())
+
+
+def setting_keys() -> set[str]:
+    entries = {f"{table.name}.{setting.name}" for table in ENTRIES for setting in (*table.settings, *table.profile)}
+    return {setting.key for setting in SETTINGS} | entries
+
+
+def control_commands() -> set[str]:
+    return set(Api(cast(Node, None), cast(Host, None), RecentEvents()).commands)
+
+
+def metric_labels() -> dict[str, list[str]]:
+    """Read docs/metrics.md, which a test compares with the exported metrics."""
+    page = (Path(__file__).parents[2] / "docs/metrics.md").read_text()
+    rows = [line.split("|") for line in page.splitlines() if line.startswith("| `ddhcp_")]
+    return {row[1].strip(" `"): row[2].replace("`", "").replace(",", " ").split() for row in rows}
+
+
+def _parameters(function: Callable[..., object]) -> list[str]:
+    if isinstance(function, enum.EnumType):  # whose signature differs between versions of Python
+        return []
+    try:
+        parameters = inspect.signature(function).parameters
+    except (TypeError, ValueError):  # a constant, a property or an exception
+        return []
+    words: list[str] = []
+    for name, each in parameters.items():
+        if each.kind is each.KEYWORD_ONLY and "*" not in words:
+            words.append("*")
+        if name != "self":
+            words.append(name if each.default is each.empty else f"{name}=")
+    return words
+
+
+def _python_names() -> Iterator[list[str]]:
+    for path in ("ddhcp.dhcp", "ddhcp.swarm", *(f"ddhcp.core.{name}" for name in _CORE_MODULES)):
+        module = importlib.import_module(path)
+        defined = [name for name, value in vars(module).items() if getattr(value, "__module__", "") == path]
+        for name in getattr(module, "__all__", defined):
+            if name.startswith("_"):
+                continue
+            value = getattr(module, name)
+            yield [f"{path}.{name}", *_parameters(value)]
+            for key, member in vars(value).items() if inspect.isclass(value) else ():
+                if not key.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
+                    yield [f"{path}.{name}.{key}", *_parameters(member)]
+
+
+def lines() -> list[str]:
+    api = description()
+    rows = [
+        *(["command", command, *spellings] for command, spellings in flags()),
+        *(["setting", key] for key in sorted(setting_keys())),
+        *(
+            ["route", method, path, *(each["name"] for each in operation.get("parameters", ()))]
+            for path, methods in api["paths"].items()
+            for method, operation in methods.items()
+        ),
+        *(["schema", name, *x["properties"]] for name, x in api["components"]["schemas"].items() if "properties" in x),
+        *(["control", name] for name in sorted(control_commands())),
+        *(["event", name, *event.fields] for name, event in BY_NAME.items()),
+        *(["finding", name] for name in FINDINGS),
+        *(["metric", name, *labels] for name, labels in metric_labels().items()),
+        *(["python", *words] for words in _python_names()),
+    ]
+    return list(dict.fromkeys(map(" ".join, rows)))
