@@ -68,6 +68,9 @@ nav:
       - events.md
       - api.md
       - support.md
+      - limits.md
+      - import-rules.md
+      - older-versions.md
       - glossary.md
   - Design:
       - explanation/how-it-works.md

@@ -34,6 +34,7 @@ from bench.statistics import Spread, ratios, spread
 PAGES = (ROOT / "docs/performance.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
+TIE = "a tie"
 NOT_MEASURED = "not measured"
 _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
@@ -103,7 +104,7 @@ def verdict(found: Spread | None) -> str:
     """Say whether ddhcp is faster or slower than its rival, which takes all rounds to agree."""
     if found is None:
         return NOT_MEASURED
-    return "faster" if found.low > 1 else "slower" if found.high < 1 else "a tie"
+    return "faster" if found.low > 1 else "slower" if found.high < 1 else TIE
 
 
 def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
@@ -319,6 +320,8 @@ def _headlines(results: Results) -> str:
         def cell(phase: str) -> str:
             found = _ratio(results, scenario, phase, ours, theirs)
             rate = _median(results, f"{scenario.name} {ours}", phase, "per_s")
+            if verdict(found) == TIE:
+                return f"{rate} ({TIE} with Kea)"
             return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea)" if found else NOT_MEASURED
 
         return [title, cell("renew"), cell("acquire")]

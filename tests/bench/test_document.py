@@ -111,6 +111,13 @@ def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
+def test_a_tie_is_a_tie_in_the_headlines_too(write) -> None:
+    found = complete()
+    found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
+    assert "| a tie |" in SECTIONS["new clients"](found)
+    assert "| 2,000 (a tie with Kea) |" in write(found)[1]
+
+
 def test_the_headline_is_the_written_renewal(write) -> None:
     found = complete()
     for written, unwritten in zip(found["runs"]["pair ddhcp"], found["runs"]["unwritten-pair ddhcp"], strict=True):
