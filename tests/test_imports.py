@@ -267,3 +267,10 @@ def test_compiled_packages_use_no_slice_objects() -> None:
 def test_only_compat_tests_the_version_of_a_peer() -> None:
     paths = [path for path in modules("ddhcp.core") if path.parent.name != "compat"]
     assert [module_name(path) for path in paths if re.search(r"\.can\(|\bCAN_[A-Z]", path.read_text())] == []
+
+
+def test_no_test_module_is_imported() -> None:
+    """What two test modules share belongs in tests/support."""
+    statement = re.compile(r"^\s*(?:from|import) (?:[\w.]*\.)?test_\w+|^\s*from \S+ import test_\w+", re.MULTILINE)
+    paths = Path(__file__).parent.rglob("*.py")
+    assert [f"{path.name}: {found.strip()}" for path in paths for found in statement.findall(path.read_text())] == []

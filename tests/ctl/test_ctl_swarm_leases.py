@@ -7,11 +7,11 @@ import time
 from typing import Any
 
 import pytest
-from test_ctl_commands import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
 
 from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_location, with_vendor
 from ddhcp.control_protocol.protocol import Request
 from ddhcp.control_protocol.vendors import vendor_of
+from support.ctl_answers import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
 
 PI = "B8:27:EB:00:00:01"
 

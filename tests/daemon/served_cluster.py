@@ -9,9 +9,6 @@ import logging
 import select
 from concurrent.futures import ThreadPoolExecutor
 
-from test_shared_config import KEYED, Cluster
-from test_shared_reservations import pass_time
-
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.service import HttpServer
@@ -20,6 +17,7 @@ from ddhcp.daemon.http.watched_files import Watched
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
+from support.cluster import KEYED, Cluster, pass_time
 
 WRITE, NAMELESS, READ = "a-token-for-changes", "a-token-without-a-name", "a-token-for-reading"
 ACCESS = Access(Watched(lambda: {WRITE: "admin", NAMELESS: UNNAMED}), Watched(lambda: {READ: "viewer"}), is_open=False)

@@ -8,12 +8,12 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
-from test_api import Host
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.sim.disk import Disk
+from support.api_host import Host
 from support.virtual_lan import FIRST_SERVER, VirtualLan
 
 pytestmark = pytest.mark.slow

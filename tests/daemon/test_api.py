@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import logging
 import random
 import time
@@ -20,99 +19,15 @@ from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS
 from ddhcp.core.inspection.tables import MAX_BLOCKS_SCANNED, in_order
 from ddhcp.core.policy import Network, Policy, Reservation, Subnet
-from ddhcp.daemon.api.commands import API_VERSION, Answer, Api, RequestError
+from ddhcp.daemon.api.commands import RequestError
 from ddhcp.daemon.api.declarations import MAX_PAGE
-from ddhcp.daemon.api.health import DaemonState
-from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.primitives.identifiers import BlockIndex
 from ddhcp.swarm import SwarmCodec
-from support.shared_config import config_manager
+from support.api_host import CLASSIC, CONFIG, POOL, Host, client, lease, problem_names
 from support.virtual_swarm import VirtualSwarm
-
-POOL = Pool(0x0A000000, 20, 32)
-CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)
-SERVER_ID = 0x0A000001
-CLASSIC = b"\xfe\x80" + bytes(13) + b"\x99"
-
-
-class Host:
-    """A node of a virtual swarm, with links that are up and a store that works."""
-
-    def __init__(self, swarm: VirtualSwarm, number: int) -> None:
-        self.swarm, self.number = swarm, number
-        self.recent = RecentEvents()
-        self.node = swarm.nodes[number]
-        self.drained = False
-        self.uptime_s = 10.0
-        self.store_error: str | None = None
-        self.names_error: str | None = None
-        self.shared_config = config_manager(self.node, self.feed_event)
-        self.api = Api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
-
-    def feed_event(self, event: e.Event) -> None:
-        self.swarm.feed(self.number, event)
-
-    def statistics(self) -> dict[str, int]:
-        return self.swarm.nodes[self.number].statistics()
-
-    def daemon_state(self) -> DaemonState:
-        return DaemonState(
-            "server0", True, ("client0",), (), "sqlite", self.store_error, self.uptime_s, names_error=self.names_error
-        )
-
-    def drain(self) -> None:
-        self.drained = True
-
-    def reload(self, *, dry_run: bool = False) -> Answer:
-        return {"changed": []}
-
-    def status(self) -> Answer:
-        return self.ask("status")
-
-    def ask(self, command: str, **arguments: object) -> Answer:
-        answer = self.api.answer({"command": command, **arguments})
-        assert answer["api"] == API_VERSION
-        return dict(json.loads(json.dumps(answer)))
-
-    def metrics(self) -> str:
-        """Return the node's metrics in the Prometheus text format."""
-        histograms = dict.fromkeys(("handling", "commit"), Histogram(COMMIT_BOUNDS_S))
-        return exposition(self.ask("status") | self.ask("subnets"), histograms, {}).decode()
-
-    def all(self, command: str, key: str, **arguments: object) -> list[dict[str, object]]:
-        """Every row of a list, page by page."""
-        rows: list[dict[str, object]] = []
-        after = None
-        while True:
-            answer = self.ask(command, **arguments, **({} if after is None else {"after": after}))
-            rows += answer[key]  # type: ignore[arg-type]
-            after = answer["next"]
-            if after is None:
-                return rows
-
-
-def client(number: int) -> bytes:
-    return (b"\x02\0\0\0\x02" + bytes((number,))).ljust(16, b"\0")
-
-
-def lease(swarm: VirtualSwarm, node: int, number: int, hostname: bytes = b"") -> str:
-    """Have a client lease an address at ``node``."""
-
-    def message(kind: int, **options: bytes) -> Message:
-        given = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {int(k[1:]): v for k, v in options.items()}
-        if hostname:
-            given[c.OPT_HOSTNAME] = hostname
-        return Message(xid=number + 1, chaddr=client(number), options=given)
-
-    (offer,) = swarm.client_sends(node, message(c.DISCOVER))
-    wanted = offer.yiaddr.to_bytes(4, "big")
-    (ack,) = swarm.client_sends(node, message(c.REQUEST, o50=wanted, o54=SERVER_ID.to_bytes(4, "big")))
-    assert ack.message_type == c.ACK
-    return str(IPv4Address(ack.yiaddr))
 
 
 @pytest.fixture
@@ -134,10 +49,6 @@ def test_status_of_a_healthy_node(host: Host) -> None:
     assert status["peers"] == {"known": 2, "ddhcp": 2, "classic": 0}
     assert status["address"] == "fe80::1"
     assert 0 < status["promise_margin_s"] <= CONFIG.block_timeout_s * 20  # type: ignore[operator]
-
-
-def problem_names(host: Host) -> set[str]:
-    return {problem["name"] for problem in host.ask("status")["problems"]}  # type: ignore[attr-defined]
 
 
 def test_status_reports_store_hosts_file_and_block_problems(host: Host) -> None:

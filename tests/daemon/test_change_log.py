@@ -8,14 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_api import CONFIG
-from test_shared_config import POLICY, Cluster, unconfirmed
-from test_shared_reservations import PHONE, PRINTER, pass_time, reload, reserved, restart
 
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.shared_config import change_log
 from ddhcp.daemon.shared_config.change_log import MAX_VERSIONS
 from ddhcp.daemon.shared_config.records import MAX_AHEAD_S, Record, encode
+from support.api_host import CONFIG
+from support.cluster import PHONE, POLICY, PRINTER, Cluster, pass_time, reload, reserved, restart, unconfirmed
 
 OTHER = "00" * 8
 

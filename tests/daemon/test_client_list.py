@@ -2,57 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
-from test_api import CONFIG, SERVER_ID, Host, client, lease
 
-from ddhcp.core import NodeConfig
-from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
 from ddhcp.daemon.cluster.dispatcher import BURST
 from ddhcp.daemon.cluster.messages import ClientsRequest, write
-from ddhcp.daemon.runtime.deferred import Deferred
-from support.segment import discover, request
-from support.virtual_swarm import VirtualSwarm
-
-from ddhcp.dhcp import Message  # isort: skip
 from ddhcp.dhcp import constants as c
-
-NAMES = ("roof-west", "cellar", "yard")
-
-
-class VirtualCluster:
-    """Three virtual nodes that exchange management messages."""
-
-    def __init__(self, config: NodeConfig = CONFIG) -> None:
-        self.swarm = VirtualSwarm(3, config)
-        self.hosts = [Host(self.swarm, number) for number in range(3)]
-        self.swarm.on_memo = lambda node, effect: self.hosts[node].api.cluster.receive(effect, self.swarm.now)
-        for number, name in enumerate(NAMES):
-            self.swarm.feed(number, e.Reconfigure(replace(config, name=name)))
-        self.swarm.run_for(10)
-
-    def ask(self, node: int, **arguments: object) -> dict[str, object]:
-        """Request the leases of all nodes, and advance time until the response arrives."""
-        answer = self.hosts[node].api.answer({"command": "leases", "everywhere": True, **arguments})
-        if not isinstance(answer, Deferred):
-            return answer
-        found: list[object] = []
-        answer.then(found.append)
-        while not found:
-            self.swarm.run_for(0.01)
-            self.hosts[node].api.cluster.run(self.swarm.now)
-        assert isinstance(found[0], dict)
-        return found[0]
-
-    def move(self, address: str, number: int, node: int) -> None:
-        """Have a client renew its address at another node."""
-        wanted = int.from_bytes(bytes(map(int, address.split("."))), "big")
-        options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,))}
-        message = Message(xid=99, chaddr=client(number), ciaddr=wanted, options=options)
-        self.swarm.client_sends(node, message, source=wanted, destination=SERVER_ID)
-        self.swarm.run_for(2)
+from support.api_host import SERVER_ID, lease
+from support.cluster import NAMES, VirtualCluster
+from support.segment import discover, request
 
 
 @pytest.fixture

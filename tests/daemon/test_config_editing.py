@@ -10,13 +10,12 @@ import tempfile
 import tomllib
 
 import pytest
-from test_api import client, lease
-from test_shared_config import POLICY, Cluster
-from test_shared_reservations import PRINTER, pass_time, reload
 
 from ddhcp.ctl import config_commands, config_editor
 from ddhcp.daemon.api import affected_clients
 from ddhcp.daemon.api.arguments import RequestError
+from support.api_host import client, lease
+from support.cluster import POLICY, PRINTER, Cluster, pass_time, reload
 from support.dhcp6 import NA, PD
 from support.managed_lan6 import ManagedLan6
 

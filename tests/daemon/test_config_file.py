@@ -9,7 +9,6 @@ import zlib
 from pathlib import Path
 
 import pytest
-from test_shared_config_promises import RELEASED
 
 from ddhcp.daemon.shared_config import storage
 from ddhcp.daemon.shared_config.records import RecordMap, decode
@@ -20,7 +19,7 @@ class Saved:
     """A released file, and the states and sizes that it has had since."""
 
     def __init__(self, directory: Path) -> None:
-        self.path = Path(shutil.copy(RELEASED, directory))
+        self.path = Path(shutil.copy(Path(__file__).parents[1] / "promises/f7edac8/store.config", directory))
         self.file = ConfigFile(directory / "store")
         self.states: list[RecordMap] = [self.file.load()]
         self.file.save(self.states[0])

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from test_api import CONFIG, client, lease
-from test_shared_config import Cluster, unconfirmed
-from test_shared_reservations import PHONE, PRINTER, pass_time
 
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from support.api_host import CONFIG, client, lease
+from support.cluster import PHONE, PRINTER, Cluster, pass_time, unconfirmed
 
 
 def discover(cluster: Cluster, number: int, name: bytes) -> None:

@@ -21,12 +21,12 @@ import dns.update
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from test_dns_answers import QUERY, TIMEOUT_S, ZONES, ask, listen, make_zones, values
 
 import ddhcp
 from ddhcp.daemon.names.answers.responder import NEGATIVE_TTL_S, TTL_S, respond
 from ddhcp.daemon.names.answers.udp import BATCH, MAX_QUERY_BYTES
 from ddhcp.daemon.names.table import Name
+from support.dns_queries import QUERY, TIMEOUT_S, ZONES, ask, listen, make_zones, values
 
 ADDRESSES = [ip_address(each) for each in ("10.0.0.10", "10.0.0.11", "10.0.1.0", "2001:db8::1")]
 LABELS = ["pc", "lamp", "x" * 63]

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from test_shared_config import Cluster
 
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.forms.fields import FORMS, describe_forms
 from ddhcp.settings import Setting
 from ddhcp.settings.value_types import Choice
+from support.cluster import Cluster
 
 MAC = "02:00:00:00:00:01"
 POLICY = f"""

@@ -11,11 +11,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_api import CONFIG, SERVER_ID, client, lease
-from test_requests import intercept
-from test_shared_config import KEYED, Cluster
-from test_shared_reservations import pass_time
-from test_store import committed, load_store
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
@@ -37,6 +32,9 @@ from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
 from ddhcp.store.history import HistoryQuery, HistoryRow, read_periods
 from ddhcp.swarm import MAX_MEMO_BYTES
+from support.api_host import CONFIG, SERVER_ID, client, lease
+from support.cluster import KEYED, Cluster, intercept, pass_time
+from support.stores import committed, load_store
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307

@@ -6,21 +6,14 @@ from dataclasses import replace
 
 import pytest
 from served_cluster import ServedCluster
-from test_api import CONFIG, client, lease
-from test_shared_config import KEY, KEYED, unconfirmed
-from test_shared_reservations import PHONE, PRINTER, pass_time
 
 from ddhcp.core import dotted
 from ddhcp.daemon.shared_config.entries import is_basic_record
-from ddhcp.dhcp import Message
-from ddhcp.dhcp import constants as c
 from ddhcp.swarm import KeyRing
+from support.api_host import CONFIG, lease
+from support.cluster import KEY, KEYED, PHONE, PRINTER, pass_time, unconfirmed
+from support.two_subnets import LAB, LAN, POLICY, offer
 
-LAN, LAB = "10.0.0.0/21", "10.0.8.0/24"
-POLICY = f"""
-subnet = [{{ network = "{LAN}" }}, {{ network = "{LAB}", relays = "10.0.8.1" }}, {{ network = "2001:db8:1::/64" }}]
-class = [{{ name = "lab", vendor-class = "lab", options = {{ domain-name = "lab.example" }} }}]
-"""
 HOST = f"/hosts/{PRINTER}"
 SETTINGS = {
     "boot_file": "ipxe.efi",
@@ -37,15 +30,6 @@ def cluster():
         made.api("PUT", "/config", {"toml": POLICY})
         pass_time(made, 10)
         yield made
-
-
-def offer(cluster, node=1):
-    options = {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,)), 55: bytes((3, 6, 12, 15))}
-    for xid in range(1, 6):  # a node first claims the block of a reserved address
-        if found := cluster.swarm.client_sends(node, Message(xid=xid, chaddr=client(1), options=options)):
-            return found[0]
-        pass_time(cluster, 4)
-    pytest.fail("no offer")
 
 
 def hosts(cluster, *fields):

@@ -6,10 +6,10 @@ from urllib.parse import quote
 
 import pytest
 from served_cluster import NAMELESS, ServedCluster
-from test_api import lease
-from test_shared_reservations import PHONE, PRINTER, pass_time
 
 from ddhcp.daemon.http.routes import ENDPOINTS
+from support.api_host import lease
+from support.cluster import PHONE, PRINTER, pass_time
 
 NEW = "02:00:00:00:09:09"
 

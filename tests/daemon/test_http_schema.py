@@ -18,7 +18,6 @@ from schemathesis.specs.openapi.checks import (
     response_schema_conformance,
     status_code_conformance,
 )
-from test_shared_config import KEYED
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
@@ -36,6 +35,7 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
+from support.cluster import KEYED
 from support.shared_config import config_manager
 
 pytestmark = pytest.mark.slow

@@ -14,9 +14,6 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from test_api import lease
-from test_shared_config import Cluster
-from test_shared_reservations import pass_time, reserved, restart
 
 from ddhcp.core import dotted
 from ddhcp.core.host_table import HostTable
@@ -33,6 +30,8 @@ from ddhcp.daemon.shared_config.overlay import Effective, overlay
 from ddhcp.daemon.shared_config.records import Changes, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import Settings, dhcp, parse
+from support.api_host import lease
+from support.cluster import Cluster, pass_time, reserved, restart
 from support.shared_config import run_inline
 
 LOCAL = """

@@ -4,11 +4,11 @@ import io
 from dataclasses import replace
 
 import pytest
-from test_ipv6_settings import LAN, policy_of
 
 from ddhcp.daemon.setup.dialogue import Dialogue
 from ddhcp.daemon.setup.ipv6_offer import with_ipv6
 from support.dhcp6 import address
+from support.ipv6_settings import LAN, policy_of
 
 DUAL_STACK = replace(LAN, ipv6=((address("2001:db8:1::2"), 64), (address("2001:db8:7::2"), 128)))
 POLICY = '[[subnet]]\nnetwork = "10.0.0.0/24"\n'

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import base64
 import time
 from ipaddress import IPv4Address
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from served_cluster import READ, WRITE, ServedCluster
-from test_api import SERVER_ID, client, lease
-from test_host_settings import LAB, LAN, POLICY, offer
-from test_shared_reservations import PHONE, PRINTER, pass_time, reload
+from kea_client import LAB_ID, LAN_ID, Kea, kea
+from served_cluster import READ
 
 from ddhcp.core import dotted
 from ddhcp.daemon.http.access import Access
@@ -20,8 +17,12 @@ from ddhcp.daemon.http.kea import statistics
 from ddhcp.daemon.http.kea.commands import CHANGING, READING
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from support.api_host import SERVER_ID, client, lease
+from support.cluster import PHONE, PRINTER, pass_time, reload
+from support.two_subnets import LAB, LAN, POLICY, offer
 
-LAN_ID, LAB_ID = 41943040, 41943552
+__all__ = ["kea"]  # fixtures
+
 NODE = {
     "subnet-id": LAN_ID,
     "hw-address": PRINTER,
@@ -31,37 +32,6 @@ NODE = {
     "boot-file-name": "grub2/shim.efi",
     "client-classes": ["lab"],
 }
-
-
-class Kea(ServedCluster):
-    def post(self, body, token=WRITE, media_type="application/json", path="/kea/"):
-        credentials = base64.b64encode(f"ipam:{token}".encode()).decode()
-        return self.request("POST", path, body, {"Authorization": f"Basic {credentials}", "Content-Type": media_type})
-
-    def reply(self, command, arguments=None, token=WRITE):
-        status, (answer,) = self.post({"command": command, "arguments": arguments or {}}, token)
-        assert status == 200
-        return answer
-
-    def ask(self, command, arguments=None, result=0):
-        """Return the arguments of a reply that has this result, or the text of an error."""
-        answer = self.reply(command, arguments)
-        assert answer["result"] == result, answer
-        return answer["text"] if result == 1 else answer.get("arguments")
-
-    def add(self, host, result=0):
-        return self.ask("reservation-add", {"reservation": host}, result)
-
-    def ids(self):
-        return {each["subnet"]: each["id"] for each in self.ask("subnet4-list")["subnets"]}
-
-
-@pytest.fixture
-def kea():
-    with Kea() as made:
-        made.api("PUT", "/config", {"toml": POLICY})
-        pass_time(made, 10)
-        yield made
 
 
 def by_mac(subnet=LAN_ID, mac=PRINTER):

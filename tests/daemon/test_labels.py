@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 from served_cluster import ServedCluster
-from test_api import lease
-from test_shared_reservations import PHONE, PRINTER
 
 from ddhcp.settings import parse, render
+from support.api_host import lease
+from support.cluster import PHONE, PRINTER
 
 HOST = f"/hosts/{PRINTER}"
 LABEL = 'Télé "du" salon \\ #1'

@@ -11,10 +11,6 @@ import zlib
 from pathlib import Path
 
 import pytest
-from test_api import lease
-from test_ipv6_settings import POOLS, SUBNET
-from test_shared_config import Cluster
-from test_shared_reservations import PHONE, PRINTER, pass_time
 
 from ddhcp.console import output
 from ddhcp.console.errors import SettingsError
@@ -22,6 +18,9 @@ from ddhcp.ctl import lease_commands
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.daemon.shared_config.records import Record, decode, encode
 from ddhcp.settings import parse
+from support.api_host import lease
+from support.cluster import PHONE, PRINTER, Cluster, pass_time
+from support.ipv6_settings import POOLS, SUBNET
 from support.managed_lan6 import ManagedLan6
 
 

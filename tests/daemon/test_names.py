@@ -36,6 +36,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse
 from ddhcp.swarm import MAX_MEMO_BYTES
 from support.bridged import BridgedNode
+from support.dns_queries import memo
 
 TIMEOUT_S = 20
 
@@ -406,10 +407,6 @@ def test_reservations_have_names_without_a_lease_and_nodes_keep_theirs(
 
 
 # -- exchange between nodes -----------------------------------------------------------------------------------
-
-
-def memo(data: bytes, *, is_trusted: bool = True) -> f.HeardMemo:
-    return f.HeardMemo(source=bytes(16), data=data, is_trusted=is_trusted)
 
 
 @pytest.mark.slow

@@ -11,8 +11,6 @@ from pathlib import Path
 import dns.message
 import dns.rcode
 import pytest
-from test_dns_answers import ask, values
-from test_names import memo
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet, Subnet6
@@ -36,6 +34,7 @@ from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.swarm import MAX_MEMO_BYTES
 from support.dhcp6 import SUBNET, Client6, FollowingLan, Lan6, address, prefix
+from support.dns_queries import ask, memo, values
 
 MAC, OTHER_MAC, UNKNOWN = b"\2\0\0\0\0\1", b"\2\0\0\0\0\2", b"\1\0\0\0\0\3"
 FOUR, NEW_FOUR, SIX, NEW_SIX = 0x0A000009, 0x0A00000A, address("2001:db8:1::9"), address("2001:db8:1::a")

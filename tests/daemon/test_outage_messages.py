@@ -5,10 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from test_api import Host
-from test_service_health import configure, problems
-from test_shared_config import KEYED, Cluster
-from test_shared_reservations import PRINTER
 
 from ddhcp.core import dotted
 from ddhcp.core.views import ReplicaPeerView
@@ -16,6 +12,8 @@ from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.api.redundancy import new_ranges_warning
 from ddhcp.daemon.runtime.deferred import Deferred
+from support.api_host import Host, configure, problems
+from support.cluster import KEYED, PRINTER, Cluster
 from support.virtual_lan import VirtualLan
 
 

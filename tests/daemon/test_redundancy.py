@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
-from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 
 from ddhcp.core import dotted
 from ddhcp.core import events as e
@@ -23,6 +22,7 @@ from ddhcp.settings import failover
 from ddhcp.settings.value_types import BadValue
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import SwarmCodec
+from support.api_host import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 from support.segment import discover, request
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 
 import pytest
-from test_api import lease
-from test_shared_config import Cluster
-from test_shared_reservations import PHONE, pass_time
 
 from ddhcp.core.effects import HeardMemo
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster import requests as module
 from ddhcp.daemon.cluster.requests import BURST, MAX_POLLS, REQUESTS_PER_S, TIMEOUTS_S, Requests
+from support.api_host import lease
+from support.cluster import PHONE, Cluster, intercept, pass_time
 
 
 def test_polling_a_thousand_nodes_is_rate_limited() -> None:
@@ -57,12 +55,6 @@ def test_concurrent_polls_are_limited() -> None:
     while (now := requests.deadline()) < math.inf:
         requests.run(now)
     requests.poll([b"a"], lambda *_: None, 60.0)
-
-
-def intercept(cluster: Cluster, node: int, is_lost: Callable[[HeardMemo], bool]) -> None:
-    dispatcher = cluster.hosts[node].api.cluster
-    receive = dispatcher.receive
-    dispatcher.receive = lambda effect, now: None if is_lost(effect) else receive(effect, now)  # type: ignore[method-assign]
 
 
 @pytest.mark.parametrize("remembers", [True, False], ids=["current", "0.3"])

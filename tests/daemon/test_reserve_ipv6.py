@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from test_ipv6_settings import POOLS, SUBNET
 
+from support.ipv6_settings import POOLS, SUBNET
 from support.managed_lan6 import ManagedLan6
 
 MAC, ADDRESS, PREFIX = "02:00:00:00:00:01", "2001:db8:1::1234", "2001:db8:ff00:100::/56"

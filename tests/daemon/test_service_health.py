@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import json
-from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
-from test_api import Host
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
@@ -19,6 +17,7 @@ from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.http.app import _readiness
 from ddhcp.dhcp import constants as c
+from support.api_host import Host, configure, problems
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 HALF_DAY_S = 12 * 3600
@@ -27,15 +26,6 @@ HALF_DAY_S = 12 * 3600
 class Mesh(VirtualLan):
     def client_link(self, number):
         return e.ClientLink("client0", 0x0A000001, 25, b"\x02\0\0\0\0\x01")
-
-
-def problems(lan, node=0):
-    return {each["name"]: each for each in Host(lan, node).ask("status")["problems"]}
-
-
-def configure(lan, node, **settings):
-    lan.feed(node, e.Reconfigure(replace(lan.nodes[node].config, **settings)))
-    lan.run_for(5)
 
 
 def exhaust(lan):

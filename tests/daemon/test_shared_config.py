@@ -4,17 +4,11 @@ from __future__ import annotations
 
 import random
 import re
-from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Any
 
 import pytest
-from test_api import CONFIG, SERVER_ID, client, lease
-from test_client_list import NAMES, VirtualCluster
-from test_shared_reservations import PHONE, PRINTER, command, pass_time, reload, reserved, restart
 
-from ddhcp.core import NodeConfig
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.shared_config import document
 from ddhcp.daemon.shared_config.entries import is_equivalent
@@ -23,49 +17,24 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse, schema
 from ddhcp.settings.render import example
-from ddhcp.swarm import Key, KeyRing
-
-KEY = Key.derive(b"0123456789abcdef")
-KEYED = replace(CONFIG, keys=KeyRing(KEY, (KEY,)))
-POLICY = f"""
-dhcp = {{ lease-time = "1h", deny = ["{PHONE}"] }}
-options = {{ dns-servers = ["10.0.0.53"], domain-name = "lan" }}
-class = [{{ name = "phones", vendor-class = "snom" }}, {{ name = "guests", none-of = "phones" }}]
-subnet = [{{ network = "10.0.5.0/24", ranges = "10.0.5.10-10.0.5.99", only = "guests" }}, {{ network = "10.0.4.0/24" }}]
-reservation = [
-    {{ mac = "{PRINTER}", address = "10.0.4.9", lease-time = "2h" }}, {{ mac = "{PRINTER}", address = "10.0.5.9" }},
-]
-"""
-
-
-class Cluster(VirtualCluster):
-    def __init__(self, config: NodeConfig = KEYED) -> None:
-        super().__init__(config)
-        pass_time(self, 10)
-
-    def run(self, node: int, command_name: str, **arguments: object) -> Any:
-        return command(self, self.hosts[node], command_name, **arguments)
-
-    def isolate(self, node: int | None) -> None:
-        self.swarm.cut = lambda sender, receiver: (sender == node) != (receiver == node)
-
-    def lease_times(self) -> list[int]:
-        return [host.node.lease_time_s for host in self.hosts]
-
-    def problems(self, node: int) -> dict[str, str]:
-        """Return a node's health problems, after checking that its metrics report the same."""
-        found = {problem["name"]: problem["text"] for problem in self.run(node, "status")["problems"]}
-        assert set(re.findall(r'ddhcp_problem{name="(.+)"} 1', self.hosts[node].metrics())) == found.keys()
-        return found
+from support.api_host import CONFIG, SERVER_ID, client, lease
+from support.cluster import (
+    NAMES,
+    PHONE,
+    POLICY,
+    PRINTER,
+    Cluster,
+    pass_time,
+    reload,
+    reserved,
+    restart,
+    unconfirmed,
+)
 
 
 @pytest.fixture
 def cluster() -> Cluster:
     return Cluster()
-
-
-def unconfirmed(reply: Any) -> dict[str, str]:
-    return {node["name"]: node["why"] for node in reply["nodes"]["unconfirmed"]}
 
 
 def test_policy_is_in_force_on_every_node_that_confirms(cluster: Cluster) -> None:

@@ -6,8 +6,6 @@ import json
 import zlib
 
 import pytest
-from test_ipv6_settings import DUAL_STACK, HOST, SUBNET, policy_of, settings_of
-from test_shared_config import Cluster
 
 from ddhcp.core.ipv6.prefix import address_text
 from ddhcp.daemon.api.arguments import RequestError
@@ -15,6 +13,8 @@ from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.daemon.shared_config import document, records
 from ddhcp.daemon.shared_config.overlay import overlay
 from ddhcp.daemon.shared_config.records import Record
+from support.cluster import Cluster
+from support.ipv6_settings import DUAL_STACK, HOST, SUBNET, policy_of, settings_of
 
 MAC = "02:00:00:00:00:01"
 

@@ -10,13 +10,12 @@ from functools import reduce
 from pathlib import Path
 
 import pytest
-from test_api import CONFIG
-from test_shared_config import Cluster, unconfirmed
-from test_shared_reservations import PRINTER, restart
 
 from ddhcp.daemon.cluster import config_transfer
 from ddhcp.daemon.shared_config import change_log, labels
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from support.api_host import CONFIG
+from support.cluster import PRINTER, Cluster, restart, unconfirmed
 from support.shared_config import unstarted_manager
 
 RELEASED = Path(__file__).parents[1] / "promises/f7edac8/store.config"

@@ -2,65 +2,18 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
-from typing import Any
 
 import pytest
-from test_api import CONFIG, Host, client, lease
-from test_client_list import VirtualCluster
 
-from ddhcp.core import dotted
 from ddhcp.core import events as e
 from ddhcp.daemon.api.commands import RequestError
-from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.settings import parse
-from support.shared_config import config_manager
+from support.api_host import CONFIG, client, lease
+from support.cluster import PHONE, PRINTER, VirtualCluster, command, pass_time, reload, reserved, restart
 
-PRINTER, PHONE = "02:00:00:00:02:01", "02:00:00:00:02:02"
 ADDRESS = "10.0.3.9"
-
-
-def pass_time(cluster: VirtualCluster, seconds: float) -> None:
-    """Let time pass for the nodes and their daemons."""
-    until = cluster.swarm.now + seconds
-    while cluster.swarm.now < until:
-        cluster.swarm.run_for(0.25)
-        for host in cluster.hosts:
-            host.api.cluster.run(cluster.swarm.now)
-
-
-def command(cluster: VirtualCluster, host: Host, command_name: str, **arguments: object) -> Any:
-    """Run a control command and let time pass until it is answered."""
-    answer = host.api.answer({"command": command_name, **arguments})
-    while isinstance(answer, Deferred):
-        pass_time(cluster, 0.25)
-        answer = answer.unwrapped()
-    return json.loads(json.dumps(answer))
-
-
-def reload(host: Host, text: str) -> None:
-    """Reload a node with ``text`` as its local configuration file."""
-    host.shared_config.prepare_reload(parse(text.encode(), "own.toml"))
-    host.shared_config.finish_reload()
-    host.shared_config.refresh()
-
-
-def restart(cluster: VirtualCluster, number: int, store: Path) -> Host:
-    """Replace a node's daemon by one that reads and writes ``store``."""
-    host = cluster.hosts[number] = Host(cluster.swarm, number)
-    host.shared_config = config_manager(host.node, host.feed_event, store)
-    host.shared_config.refresh()
-    return host
-
-
-def reserved(host: Host) -> dict[object, object]:
-    """Return a node's effective reservations: the IP address by MAC address."""
-    return {
-        each.hardware_addresses[0].hex(":"): each.address and dotted(each.address) for each in host.node.reservations()
-    }
 
 
 @pytest.fixture

@@ -1,10 +1,10 @@
 """What the status says about a stop agrees with what clients get after it."""
 
 import pytest
-from test_subnet_redundancy import compare, discover, lan  # noqa: F401
 
 from ddhcp.daemon.api.commands import Api
 from ddhcp.sim.disk import Disk
+from support.subnet_redundancy import compare, discover, lan  # noqa: F401
 
 
 @pytest.fixture

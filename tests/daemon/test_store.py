@@ -26,30 +26,16 @@ from ddhcp.core.effects import (
 )
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from ddhcp.store.committer import MAX_WAITING, Batch, Committer
-from ddhcp.store.contents import StoreContents
 from ddhcp.store.database import Handover, MemoryStore, SqliteStore
 from ddhcp.store.writer import WriterThread
 from ddhcp.system.clock import boot_time
+from support.stores import committed, load_store
 
 TIMEOUT_S = 10
 
 
 def lease(address: int, state: str = "leased", seconds: float = 300.0) -> StoredLease:
     return StoredLease(address, b"\x01client", bytes(16), state, boot_time() + seconds, b"host\x00\xff")
-
-
-def committed(path: Path, *effects: StoreEffect) -> None:
-    store = SqliteStore(path)
-    store.commit(effects)
-    store.close()
-
-
-def load_store(path: Path) -> StoreContents:
-    store = SqliteStore(path)
-    try:
-        return store.load()
-    finally:
-        store.close()
 
 
 def test_committed_rows_survive_a_restart(tmp_path: Path) -> None:

@@ -18,7 +18,6 @@ from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.cluster import reports
-from ddhcp.daemon.cluster.evidence import ASK_EVERY_S
 from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
 from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.links.own_addresses import OwnAddress
@@ -31,22 +30,15 @@ from ddhcp.sim.disk import Disk
 from support.dhcp6 import SUBNET, address, prefix
 from support.managed_lan6 import ManagedLan6
 from support.segment import chaddr_of, say
+from support.subnet_redundancy import compare, discover, lan
 from support.virtual_lan import LEASE_S
+
+__all__ = ["lan"]  # fixtures
 
 LAN, LAN6, FAR, FAR6 = "10.0.0.128/25", "2001:db8:1::/64", "10.20.0.0/24", "2001:db8:2::/64"
 RELAY, OTHER_RELAY = 0x0A140001, 0x0A140002
 BEHIND_RELAYS = Subnet(Network(0x0A140000, 24), relays=(Network(RELAY, 32), Network(OTHER_RELAY, 32)))
 BOTH = (0, 1)
-
-
-@pytest.fixture
-def lan(tmp_path, monkeypatch):
-    with contextlib.ExitStack() as resources:
-        yield ManagedLan6(tmp_path, monkeypatch, resources)
-
-
-def compare(lan):
-    lan.pass_time(ASK_EVERY_S + 1)
 
 
 def judged(lan, network, at=0):
@@ -61,13 +53,6 @@ def states(lan, network, at=0):
 
 def warnings(lan, name, at=0):
     return [each["text"] for each in lan.servers[at].ask("status")["problems"] if each["name"] == name]
-
-
-def discover(lan, to, times=1, **fields):
-    for number in range(times):
-        for server in to:
-            lan.client_sends(server, say(c.DISCOVER, 100 + number, **fields))
-        lan.pass_time(2)
 
 
 @pytest.mark.slow

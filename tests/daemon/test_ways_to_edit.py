@@ -11,14 +11,14 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
-from test_kea_api import LAN_ID, kea  # noqa: F401
-from test_shared_reservations import reload
+from kea_client import LAN_ID, kea  # noqa: F401
 
 from ddhcp.daemon.api.forms.fields import FORMS
 from ddhcp.daemon.links import interfaces
 from ddhcp.dhcp.constants import OPT_HOSTNAME
 from ddhcp.settings.render import example_value
 from ddhcp.settings.value_types import toml
+from support.cluster import reload
 from support.lived_in.network import GUESTS, HOME, PREFIX, newcomer
 from support.lived_in.virtual import LivedInLan
 

@@ -21,13 +21,13 @@ from pathlib import Path
 import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
-from test_setup import FIRST, SECOND, Client, clients
 
 from ddhcp.daemon.http.kea.commands import CHANGING, READING
 from ddhcp.dhcp import OPTIONS, Kind
 from ddhcp.testbed.waiting import wait_until
 from support import kea3
 from support.hosts import TIMEOUT_S, Host, Switch
+from support.setup_site import FIRST, SECOND, Client, clients
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import select
 import signal
@@ -14,45 +13,27 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from ipaddress import IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.core.ipv6.binding import read_binding
-from ddhcp.ctl.connection import ask
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import MAIN, Node, enter_realm
 from ddhcp.testbed.waiting import wait_until
 from support.clients6 import PROGRAMS, Client, prefix_of
+from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, link_local, mac, open_site
 
 pytestmark = pytest.mark.slow
 
-PATIENCE_S = 90
-LEASE_S = 600
-SERVERS = (0, 1)
 ROUTER = 2
-TIMERS = f"dhcp.lease-time = {LEASE_S}\ndhcp.renewal-time = 4\ndhcp.rebinding-time = 6\n"
 ROUTING = 'client-interfaces = ["lan0"]\ndhcp.route-prefixes = true\n'
 
 
 def subnet(number: int) -> str:
     pools = f'[{{ prefix = "2001:db8:{number}000::/40", length = 56 }}]'
     return f'[[subnet]]\nnetwork = "2001:db8:{number}::/64"\nprefix-pools = {pools}\n'
-
-
-def api(node: Node, command: str) -> dict[str, Any]:
-    return json.loads(b"".join(ask(node.socket, Request(Command.JSON, arguments={"command": command}))))
-
-
-def problems(node: Node) -> set[str]:
-    return {each["name"] for each in api(node, "status")["problems"]}
-
-
-def wait(condition: Callable[[], object], what: str) -> None:
-    wait_until(condition, PATIENCE_S, what, poll_s=0.5)
 
 
 def bound(client: Client) -> tuple[str, str]:

@@ -13,7 +13,6 @@ from ipaddress import IPv6Address, IPv6Network
 from pathlib import Path
 
 import pytest
-from test_dhcp6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
@@ -23,6 +22,7 @@ from ddhcp.settings.schema import MAX_CLIENT_INTERFACES
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node
 from support.clients6 import PROGRAMS, Client, prefix_of
+from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, mac, open_site
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,6 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from test_setup import resolve
 
 from ddhcp import __version__
 from ddhcp.dhcp import constants as c
@@ -20,6 +19,7 @@ from support.hosts import TIMEOUT_S, Host
 from support.lived_in.daemons import LivedInSite
 from support.lived_in.network import ANNEX, DEVICES, DOMAIN, GUESTS, HOME, newcomer
 from support.lived_in.programs import PROGRAMS, RealClient
+from support.setup_site import resolve
 
 pytestmark = pytest.mark.slow
 

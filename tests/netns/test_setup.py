@@ -15,42 +15,22 @@ from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 
-import dns.message
-import dns.query
 import pytest
 
-from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed import kernel
-from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
-from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
+from support.setup_site import FIRST, SECOND, Client, clients, resolve, switch
+
+__all__ = ["switch"]  # fixtures
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
-FIRST, SECOND = "192.168.1.2", "192.168.1.3"
 UNANSWERED_S = 8.0  # a new node that does not wait for its policy answers after five seconds
 # A stopping daemon closes its control socket before it releases its ports and its store.
 AWAIT_EXIT = "while ddhcpctl status || find /run/ddhcp -name ddhcp.pid | grep -q .; do sleep 0.1; done"
-
-
-class Client(DhcpClient):
-    """A client that keeps the last reply."""
-
-    reply: Message
-
-    def receive(self, message: Message, now: float, source: ServerReply) -> None:
-        self.reply = message
-        super().receive(message, now, source)
-
-    def option(self, code: int) -> str:
-        return str(IPv4Address(self.reply.options[code]))
-
-
-def clients(count: int, first: int = 0) -> list[Client]:
-    return [each for each in new_clients(count, first, Client) if isinstance(each, Client)]
 
 
 def hosts_of(leased: list[Client]) -> set[int]:
@@ -60,24 +40,12 @@ def hosts_of(leased: list[Client]) -> set[int]:
     return found
 
 
-@pytest.fixture
-def switch(isolated: None, tmp_path: Path) -> Iterator[Switch]:
-    made = Switch(tmp_path)
-    yield made
-    made.close()
-
-
 def wait_for_replica(host: Host) -> None:
     def is_replicated() -> bool:
         redundancy = host.json("ddhcpctl status")["redundancy"]
         return [peer["state"] for peer in redundancy["peers"]] == ["up"] and not redundancy["unreplicated"]
 
     wait_until(is_replicated, TIMEOUT_S, "a replica of every lease", 0.5)
-
-
-def resolve(name: str, server: str) -> list[int]:
-    reply = dns.query.udp(dns.message.make_query(name, "A"), server, TIMEOUT_S, port=1053)
-    return [int(IPv4Address(record.address)) for records in reply.answer for record in records]
 
 
 def test_two_commands_make_a_keyed_pair_with_a_dashboard(switch: Switch) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 import pytest
-from test_setup import FIRST, SECOND, switch
 
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S, Switch
+from support.setup_site import FIRST, SECOND, switch
 
 __all__ = ["switch"]
 pytestmark = [pytest.mark.netns, pytest.mark.slow]

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from playwright.sync_api import Page, expect
-from test_dashboard import TOKEN
 
 from ddhcp.core import dotted
 from ddhcp.ctl.connection import CtlError
@@ -23,6 +22,7 @@ from ddhcp.testbed.waiting import wait_until
 from support.browser import PHONE, chromium, confirm, device_row, fill, go, review, visit
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
+TOKEN = "a-token-that-nobody-guesses"
 
 NAMES = ("roof", "cellar", "yard", "tower", "barn")
 CLIENTS = 12  # at each node

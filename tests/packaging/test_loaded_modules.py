@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from test_platforms import FROM_SOURCE, flags, lease, links, running  # noqa: F401
+
+from support.platforms import FROM_SOURCE, flags, lease, links, running  # noqa: F401
 
 pytestmark = pytest.mark.netns
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from support.openwrt import FILES, RECIPE, ROOT, configure_gluon, firewall_rules, started
+from support.platforms import absent_modules, recipe_words
 
 EXPECTED = {
     "client-interfaces": '["br-client"]', "server-interface": '"bat0"', "network": '"10.0.0.0/16"', "block-bits": "3",
@@ -19,25 +20,8 @@ EXPECTED = {
     "routers": '"10.0.0.1"', "dns-servers": '"10.0.0.1, 10.0.0.2"',
 }  # fmt: skip
 
-# The modules that OpenWrt splits off python3-light, by package (lang/python/python3/files in its packages feed).
-SPLIT = {
-    "asyncio": "asyncio", "codecs": "unicodedata", "ctypes": "ctypes _ctypes", "dbm": "dbm", "email": "email",
-    "decimal": "decimal _decimal", "logging": "logging", "lzma": "lzma _lzma", "multiprocessing": "multiprocessing",
-    "ncurses": "curses", "openssl": "_ssl _hashlib", "pydoc": "pydoc doctest", "readline": "readline",
-    "sqlite3": "sqlite3 _sqlite3", "unittest": "unittest", "urllib": "urllib", "uuid": "uuid", "xml": "xml xmlrpc",
-}  # fmt: skip
 # These need libraries from PyPI anyway.
 OPTIONAL = ("daemon/http", "daemon/registry", "daemon/names/ddns", "daemon/alerts/sender.py")
-
-
-def recipe_words(variable: str) -> list[str]:
-    return re.findall(rf"^ *{variable}:=(.*)$", (RECIPE / "Makefile").read_text(), re.MULTILINE)[0].split()
-
-
-def absent_modules() -> list[str]:
-    """Return the standard modules that a router lacks after installing the package."""
-    depends = recipe_words("DEPENDS")
-    return [name for package, names in SPLIT.items() if f"+python3-{package}" not in depends for name in names.split()]
 
 
 def test_depends_covers_every_import() -> None:

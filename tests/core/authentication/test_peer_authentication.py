@@ -2,88 +2,41 @@
 
 from __future__ import annotations
 
-import random
 from dataclasses import replace
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ddhcp.core import Node, NodeConfig, Pool
+from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.state.peer_authentication import WINDOW, _Session
-from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.swarm import Key, KeyRing, SwarmCodec, is_sealed
+from ddhcp.swarm import KeyRing, SwarmCodec, is_sealed
+from support.keyed_swarm import (
+    KEY,
+    KEYLESS_PEER,
+    MIXED,
+    OTHER,
+    PLAIN,
+    POOL,
+    SERVER_ID,
+    STRICT,
+    begin,
+    message,
+    own_block,
+    record_sent,
+    states,
+    swarm_of,
+)
 from support.virtual_swarm import VirtualSwarm
-
-POOL = Pool(0x0A000000, 20, 32)
-KEY, OTHER = Key.derive(b"0123456789abcdef"), Key.derive(b"another sixteen bytes")
-RING = KeyRing(KEY, (KEY,))
-STRICT = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, keys=RING)
-MIXED = replace(STRICT, keys=KeyRing(KEY, (KEY,), is_mixed=True))
-PLAIN = replace(STRICT, keys=None)
-SERVER_ID = 0x0A000001
-KEYLESS_PEER = b"\xfe\x80" + bytes(13) + b"\x99"
-
-
-def chaddr(number: int) -> bytes:
-    return (b"\x02\0\0\0\x02" + bytes((number,))).ljust(16, b"\0")
-
-
-def message(kind: int, client: int = 1, xid: int = 7, **options: int) -> Message:
-    encoded = {int(name[1:]): value.to_bytes(4, "big") for name, value in options.items()}
-    return Message(xid=xid, chaddr=chaddr(client), options={c.OPT_MESSAGE_TYPE: bytes((kind,))} | encoded)
-
-
-def swarm_of(*configs: NodeConfig, seed: int = 0) -> VirtualSwarm:
-    """A swarm whose nodes have different configurations."""
-    swarm = VirtualSwarm(len(configs), configs[0], seed=seed)
-    for number, config in enumerate(configs):
-        if config is not configs[0]:
-            begin(swarm, number, config)
-    swarm.run_for(STRICT.tentative_timeout_s + 2)
-    return swarm
-
-
-def begin(swarm: VirtualSwarm, number: int, config: NodeConfig) -> None:
-    swarm.nodes[number] = Node(config, random.Random(swarm.rng.random()))
-    swarm.feed(number, e.ClientLinkUp(e.ClientLink("client0", SERVER_ID, 20, b"\x02\0\0\0\0\x01")))
-    swarm.feed(number, e.Start())
-    swarm.feed(number, e.ServerLinkUp(b"\x02\0\0\0\x01" + bytes((number,)), swarm.addresses[number]))
 
 
 def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
     (offer,) = swarm.client_sends(node, message(c.DISCOVER, client))
     (ack,) = swarm.client_sends(node, message(c.REQUEST, client, o50=offer.yiaddr, o54=SERVER_ID))
     return ack.yiaddr
-
-
-def states(swarm: VirtualSwarm, node: int) -> dict[int, int]:
-    return {view.index: view.state for view in swarm.nodes[node].block_views(swarm.now)}
-
-
-def own_block(swarm: VirtualSwarm, node: int) -> int:
-    (index,) = [index for index, state in states(swarm, node).items() if state == 4]
-    return index
-
-
-def record_sent(
-    swarm: VirtualSwarm, sender: int, *, is_multicast: bool | None = True
-) -> list[tuple[float, e.SwarmReceived]]:
-    """Record a node's multicasts from now on, or all its datagrams if ``is_multicast`` is None."""
-    wanted = is_multicast
-    log: list[tuple[float, e.SwarmReceived]] = []
-    carry = swarm._carry
-
-    def listen(source: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
-        if source == sender and wanted in (None, is_multicast):
-            log.append((swarm.now, e.SwarmReceived(data, swarm.addresses[source], is_multicast)))
-        carry(source, receiver, data, is_multicast=is_multicast)
-
-    swarm._carry = listen  # type: ignore[method-assign]
-    return log
 
 
 @pytest.mark.parametrize("config", [STRICT, MIXED])

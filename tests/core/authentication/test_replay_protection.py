@@ -6,11 +6,11 @@ import random
 
 import pytest
 from legacy_authenticator import LegacyAuthenticator
-from test_peer_authentication import STRICT, begin, own_block, record_sent, states, swarm_of
 
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.state import context
+from support.keyed_swarm import STRICT, begin, intercept_announcement, own_block, record_sent, states, swarm_of
 from support.virtual_swarm import VirtualSwarm
 
 RECENT_S = 2.0  # a plausible delay on a busy link
@@ -22,19 +22,6 @@ def heard_at(swarm: VirtualSwarm, sender: int = 0, receiver: int = 1) -> float:
     peer = swarm.nodes[receiver]._peers.get(swarm.addresses[sender])
     assert peer is not None
     return peer.heard_at
-
-
-def intercept_announcement(swarm: VirtualSwarm, sender: int = 0, receiver: int = 1) -> e.SwarmReceived:
-    """Intercept and return the sender's next announcement, then stop the sender."""
-    log = record_sent(swarm, sender)
-    cut = swarm.cut
-    swarm.cut = lambda source, destination: (source, destination) == (sender, receiver) or cut(source, destination)
-    before = swarm.nodes[sender].statistics()["mcast.send_updateclaim"]
-    while swarm.nodes[sender].statistics()["mcast.send_updateclaim"] == before:
-        swarm.run_for(1)
-    swarm.run_until(swarm.now)
-    swarm.stopped.add(sender)
-    return log[-1][1]
 
 
 @pytest.mark.slow

@@ -5,10 +5,10 @@ from __future__ import annotations
 import copy
 
 import pytest
-from test_peer_authentication import POOL, RING
 
 from ddhcp.core.state.peer_authentication import Authenticator
 from ddhcp.swarm import Memo, SwarmCodec
+from support.keyed_swarm import POOL, RING
 
 ADDRESSES = [b"\xfe\x80" + bytes(13) + bytes((number,)) for number in (1, 2)]
 CODEC = SwarmCodec(bytes(8), POOL.prefix, POOL.prefix_len, POOL.block_size)

@@ -7,12 +7,23 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from test_peer_authentication import MIXED, PLAIN, POOL, STRICT, chaddr, own_block, states
-from test_replay_protection import intercept_announcement
-from test_unauthenticated_peers import CODEC, KeyedPair, lease, lease_message
 
 from ddhcp.core import events as e
 from ddhcp.swarm import RELEASE, RENEWLEASE, SwarmCodec
+from support.keyed_swarm import (
+    CODEC,
+    MIXED,
+    PLAIN,
+    POOL,
+    STRICT,
+    KeyedPair,
+    chaddr,
+    intercept_announcement,
+    lease,
+    lease_message,
+    own_block,
+    states,
+)
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/security.md"
 MODES = {"no key": PLAIN, "mixed": MIXED, "strict": STRICT}

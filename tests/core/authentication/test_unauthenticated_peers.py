@@ -7,21 +7,8 @@ from dataclasses import replace
 from typing import get_args
 
 import pytest
-from test_peer_authentication import (
-    KEYLESS_PEER,
-    MIXED,
-    PLAIN,
-    POOL,
-    SERVER_ID,
-    begin,
-    chaddr,
-    message,
-    own_block,
-    states,
-    swarm_of,
-)
 
-from ddhcp.core import Node, NodeConfig
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import (
@@ -56,81 +43,32 @@ from ddhcp.swarm import (
 )
 from ddhcp.swarm.identity import IS_RETIRED, CloneCheck, Roster, RosterEntry
 from ddhcp.swarm.sync import NOT_LOST, AddressRecord, BlockSection, Sync
+from support.keyed_swarm import (
+    ALL_CAPABILITIES,
+    CODEC,
+    KEYLESS_ID,
+    KEYLESS_PEER,
+    MIXED,
+    PLAIN,
+    POOL,
+    KeyedPair,
+    begin,
+    chaddr,
+    lease,
+    lease_message,
+    message,
+    own_block,
+    states,
+    swarm_of,
+)
 from support.virtual_lan import LEASE_S, VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
-KEYLESS_ID = b"\xff" * 8  # greater than any other: it would win a dispute
-CODEC = SwarmCodec(KEYLESS_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
-ALL_CAPABILITIES = 0xFFFF
 OLD_LEASE = LEASE_LEASED, 300, 4_000_000, 600  # state, remaining time, age, retention time
-NEW_CLIENTS = {chaddr(number) for number in (20, 21, 22)}
-
-
-def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
-    """Lease an address at a node, allowing time for peer lookups."""
-    for request in (message(c.DISCOVER, client), message(c.REQUEST, client, o54=SERVER_ID)):
-        if swarm.answers and request.message_type == c.REQUEST:
-            request.options[c.OPT_REQUESTED_ADDRESS] = swarm.answers[-1].message.yiaddr.to_bytes(4, "big")
-        before = len(swarm.answers)
-        swarm.client_sends(node, request)
-        swarm.run_for(0.8)
-        (answer,) = swarm.answers[before:]
-        assert (answer.node, answer.message.chaddr) == (node, chaddr(client))
-    assert answer.message.message_type == c.ACK
-    return answer.message.yiaddr
-
-
-class KeyedPair:
-    """Two authenticated nodes with one client each, and an unauthenticated peer that has sent a HELLO."""
-
-    def __init__(self, config: NodeConfig = MIXED) -> None:
-        self.swarm = swarm_of(config, config)
-        self.swarm.run_for(60)
-        self.address, self.others_address = lease(self.swarm, 0, 1), lease(self.swarm, 1, 2)
-        self.block, self.others_block = own_block(self.swarm, 0), own_block(self.swarm, 1)
-        self.swarm.run_for(5)
-        self.receive(Hello(True, ALL_CAPABILITIES, b"stranger"), is_multicast=True)
-
-    @property
-    def free_address(self) -> int:
-        """A free address in node 0's block."""
-        return next(
-            address
-            for address in range(POOL.first_address(self.block), POOL.first_address(self.block + 1))
-            if self.swarm.nodes[0]._leases.is_free(address)
-        )
-
-    def receive(self, message: ExtensionMessage | bytes, *, is_multicast: bool = False) -> None:
-        """Deliver a message from the unauthenticated peer to node 0."""
-        data = message if isinstance(message, bytes) else CODEC.write(message)
-        self.swarm.feed(0, e.SwarmReceived(data, KEYLESS_PEER, is_multicast))
-
-    def protected_state(self) -> object:
-        """Return node 0's leases, excluded addresses and view of both blocks."""
-        node = self.swarm.nodes[0]
-        leases = {(row.address, row.chaddr, row.state) for row in node.leases() if row.chaddr not in NEW_CLIENTS}
-        others = node._components.table.known[self.others_block]
-        kept_back = {
-            address
-            for address in range(POOL.prefix, POOL.prefix + POOL.address_count)
-            if node.inspect.is_reserved(address)
-        }
-        return (
-            leases,
-            kept_back,
-            states(self.swarm, 0)[self.block],
-            others.state,
-            others.owner_address,
-            others.expires_at,
-        )
 
 
 def foreign_lease(address: int) -> LeaseRecord:
     return LeaseRecord(address, *OLD_LEASE, chaddr(9), b"\x01" + chaddr(9)[:6])
-
-
-def lease_message(command: int, address: int, client: int, xid: int = 7) -> bytes:
-    return CODEC.lease_message(command, address.to_bytes(4, "big"), xid, 300, chaddr(client))
 
 
 def forged_sync(pair: KeyedPair, address: int) -> Sync:

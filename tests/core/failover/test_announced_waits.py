@@ -1,11 +1,11 @@
 """A wait ends when ``explain`` says, and follows the lease times that the missing server can have used."""
 
 import pytest
-from test_newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve, shown_as_withheld
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
+from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve, shown_as_withheld
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 ADDRESSES = set(range(0x0A000081, 0x0A0000FF))

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from test_lease_expiry import CONFIG, serve
-from test_recovery import LEAD_S, LONG_S, POOL, SIZE, notice
-from test_suspend_resume import CLAIM_LIFETIME_S, suspend_and_resume
-
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from support.failover_steps import LEAD_S, LONG_S, POOL, SIZE, notice
 from support.roaming_helpers import chaddr, claimed, lease, message, replies_to
+from support.short_leases import CLAIM_LIFETIME_S, CONFIG, serve, suspend_and_resume
 from support.watched_lan import WatchedLan
 
 

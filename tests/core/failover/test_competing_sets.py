@@ -5,20 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from test_lease_expiry import CONFIG, LEASE_S, serve
-from test_suspend_resume import CLAIM_LIFETIME_S, suspend_and_resume
 
+from support.short_leases import CLAIM_LIFETIME_S, CONFIG, LEASE_S, NODES, fill, serve, suspend_and_resume
 from support.virtual_swarm import VirtualSwarm
 
-NODES = 4
 ADDRESSES = 29
-
-
-def fill(swarm, clients, rounds):
-    had = {}
-    for _ in range(rounds):
-        had |= serve(swarm, [client for client in clients if client not in had])
-    return had
 
 
 @pytest.mark.parametrize("connected_s", [None, 0.0015, 0.0025, 0.0035])

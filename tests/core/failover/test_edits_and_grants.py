@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from test_recovery import LEAD_S, POOL, SIZE
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.dhcp import constants as c
+from support.failover_steps import LEAD_S, POOL, SIZE
 from support.watched_lan import WatchedLan
 
 

@@ -16,6 +16,7 @@ from ddhcp.core.state.replica_sets import JOINING
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from support.failover_steps import health, release
 from support.roaming_helpers import message
 from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -30,11 +31,6 @@ def pair(count, **settings):
     assert len(clients) == count
     lan.run_for(20)
     return lan, clients
-
-
-def health(lan, number):
-    view = lan.nodes[number].inspect.redundancy(lan.now)
-    return view.unreplicated, [peer.state for peer in view.peers]
 
 
 @pytest.mark.parametrize("lease_s", [300, 7 * 86400, INFINITE_LEASE_S])
@@ -362,11 +358,6 @@ def test_a_partner_behind_a_one_way_link_is_not_taken_for_a_classic_node():
     for _ in range(10):
         lan.run_for(600)
         assert lan.renew(clients, at=0) == {week_s}
-
-
-def release(lan, client, at):
-    lan.exchange(c.RELEASE, client, at, ciaddr=lan.held[client], options=[(54, FIRST_SERVER + at)])
-    lan.release(lan.held[client])
 
 
 @either

@@ -1,9 +1,9 @@
 """What becomes of a claim that a server has begun shortly before it fails."""
 
 import pytest
-from test_newcomers import reserve
 
 from ddhcp.core.pool import Pool
+from support.newcomers import reserve
 from support.virtual_lan import RANGE_SIZE, VirtualLan
 
 

@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from test_competing_sets import NODES, fill
-from test_lease_expiry import CONFIG, serve
-from test_suspend_resume import CLAIM_LIFETIME_S, suspend_and_resume
 
+from support.short_leases import CLAIM_LIFETIME_S, CONFIG, NODES, fill, serve, suspend_and_resume
 from support.virtual_swarm import VirtualSwarm
 
 

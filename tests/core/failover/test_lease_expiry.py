@@ -6,37 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
-from support.roaming_helpers import SERVER_ID, message, replies_to
+from support.roaming_helpers import message, replies_to
+from support.short_leases import CONFIG, LEASE_S, serve
 from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
-LEASE_S = 60
 DOWN_S = 2 * LEASE_S + 100
-CONFIG = NodeConfig(
-    Pool(0x0A000000, 27, 4), tentative_timeout_s=3, learning_phase=False, lease_time_s=LEASE_S, spare_leases=1
-)
-
-
-def serve(swarm, clients):
-    """Run one four-second round of DISCOVER and REQUEST; return the addresses by client."""
-    had, before = {}, len(swarm.answers)
-    for client in clients:
-        swarm.client_sends(client % len(swarm.nodes), message(c.DISCOVER, client, 1000 + client))
-    swarm.run_for(3)
-    for answer in swarm.answers[before:]:
-        offer = answer.message
-        if offer.message_type == c.OFFER and swarm.is_awaited(offer):
-            request = message(c.REQUEST, offer.xid - 1000, offer.xid, o50=offer.yiaddr, o54=SERVER_ID)
-            swarm.client_sends(answer.node, request)
-    swarm.run_for(1)
-    for answer in swarm.answers[before:]:
-        if answer.message.message_type == c.ACK:
-            had[answer.message.xid - 1000] = answer.message.yiaddr
-    return had
 
 
 def exhausted_swarm(without=()):

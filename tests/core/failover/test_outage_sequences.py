@@ -5,11 +5,11 @@ from __future__ import annotations
 import random
 
 import pytest
-from test_failover import health, release
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.sim.disk import Disk
+from support.failover_steps import health, release
 from support.virtual_lan import VirtualLan
 
 POOL = Pool(0x0A000080, 26, 16)

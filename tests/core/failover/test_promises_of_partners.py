@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from test_recovery import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import AddressRange, Policy, Reservation
 from ddhcp.dhcp import constants as c
+from support.failover_steps import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
 from support.virtual_lan import mac
 from support.watched_lan import WatchedLan
 

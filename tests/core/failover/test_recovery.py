@@ -6,17 +6,13 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.config import DEFAULT_LEAD_TIME_S, NEVER
+from ddhcp.core.config import NEVER
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from support.failover_steps import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_range, notice, take_over, waits
 from support.virtual_lan import VirtualLan
 from support.watched_lan import WatchedLan
 
-POOL = Pool(0x0A000080, 26, 16)
-SIZE = 62
-LEAD_S = DEFAULT_LEAD_TIME_S
-LONG_S = 3 * 3600
-KEPT = 8  # free addresses, by a server that stops
 AUTO = None
 
 # Each server, lease time and mode is paired with each value of the other two.
@@ -34,27 +30,6 @@ def lan(lease_s, mode, request):
     made = VirtualLan(servers, pool=POOL, lease_time_s=lease_s, peer_down_after_s=mode, heartbeat_s=heartbeat_s)
     yield made
     assert not made.duplicates
-
-
-def notice(lan):
-    lan.run_for(lan.nodes[0].config.heartbeat_s + 15)
-
-
-def waits(lan, number):
-    view = lan.nodes[number].inspect.redundancy(lan.now)
-    return max(view.recovering_s, view.takeover_s, view.unconfirmed_s)
-
-
-def fills_the_range(lan, running):
-    """Return whether new clients get all addresses that the running leases leave."""
-    return len(lan.arrive(SIZE)) == SIZE - running
-
-
-def take_over(lan, dead, survivor):
-    """Kill a server, declare it down, and wait until the survivor has its free addresses."""
-    lan.kill(dead)
-    lan.declare_down(dead, at=survivor)
-    lan.run_for(LEAD_S + 30)
 
 
 # --- a clean stop -----------------------------------------------------------------------------------

@@ -6,11 +6,11 @@ from dataclasses import replace
 from functools import partial
 
 import pytest
-from test_suspend_resume import suspend_and_resume
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.dhcp import constants as c
+from support.short_leases import suspend_and_resume
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from test_replication import CONFIG, crash, lease, message
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from support.replicated_swarm import CONFIG, crash, lease, message
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = CONFIG.lease_time_s

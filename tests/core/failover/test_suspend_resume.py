@@ -6,49 +6,14 @@ import math
 from dataclasses import replace
 
 import pytest
-from test_lease_expiry import CONFIG, LEASE_S, serve
 
-from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec
 from support.roaming_helpers import claimed, lease, message, replies_to
+from support.short_leases import CLAIM_LIFETIME_S, CONFIG, LEASE_S, serve, suspend_and_resume
 from support.virtual_swarm import VirtualSwarm
-
-CLAIM_LIFETIME_S = 2 * LEASE_S + 100
-
-
-class LaggingNode:
-    """Wraps a node so that its clock lags the swarm's by ``behind_s``."""
-
-    def __init__(self, node: Node, behind_s: float) -> None:
-        self._node, self._behind_s = node, behind_s
-
-    def handle(self, event, now):
-        return self._node.handle(event, now - self._behind_s + 1e-6)  # rounding must not precede a deadline
-
-    def deadline(self):
-        at = self._node.deadline()
-        return None if at is None else at + self._behind_s
-
-    def __getattr__(self, name):
-        return getattr(self._node, name)
-
-
-def suspend_and_resume(
-    swarm: VirtualSwarm, seconds: float, *, meanwhile=lambda: None, is_notified: bool = True, numbers=(0,)
-) -> None:
-    """Suspend the nodes ``numbers`` for ``seconds``, run ``meanwhile``, then resume them."""
-    since = swarm.now
-    swarm.stopped.update(numbers)
-    swarm.run_for(seconds)
-    meanwhile()
-    swarm.stopped.difference_update(numbers)
-    for number in numbers:
-        swarm.nodes[number] = LaggingNode(swarm.nodes[number], swarm.now - since)
-        if is_notified:
-            swarm.feed(number, e.ClockStoodStill(swarm.now - since))
 
 
 @pytest.mark.parametrize("is_notified", [True, False])

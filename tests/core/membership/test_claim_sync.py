@@ -8,16 +8,13 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.swarm import SwarmCodec
+from support.claims import owned
 from support.swarm_helpers import lease
 from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)
 UNKNOWN_PEER = b"\xfe\x80" + bytes(13) + b"\x99"
-
-
-def owned(swarm: VirtualSwarm, numbers: range) -> set[int]:
-    return {v.index for number in numbers for v in swarm.nodes[number].block_views(swarm.now) if v.state == 4}
 
 
 def known(swarm: VirtualSwarm, number: int) -> set[int]:

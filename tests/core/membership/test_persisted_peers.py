@@ -7,7 +7,6 @@ import random
 from dataclasses import replace
 
 import pytest
-from test_claim_sync import owned
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
@@ -15,6 +14,7 @@ from ddhcp.core import events as e
 from ddhcp.core.membership.persisted_peers import MAX_ROWS
 from ddhcp.core.records import StoredClaim, StoredPeer
 from ddhcp.swarm import CAN_CONSENT, CAN_HEARSAY, Extension, HeardClaim, Hearsay, Hello, SwarmCodec, read_extension
+from support.claims import owned
 from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 28, 4)

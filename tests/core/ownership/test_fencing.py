@@ -6,7 +6,6 @@ from dataclasses import replace
 from itertools import pairwise
 
 import pytest
-from test_orphans import swarm_pool
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
@@ -15,6 +14,7 @@ from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
+from support.claims import swarm_pool
 from support.swarm_helpers import (
     CONFIG,
     PEER,

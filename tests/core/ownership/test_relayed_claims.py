@@ -5,8 +5,6 @@ from __future__ import annotations
 import random
 from dataclasses import replace
 
-from test_orphans import ADDRESS, BLOCK, LEASE_S, POOL, receive_classic_claim, states, swarm_of
-
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
@@ -14,6 +12,7 @@ from ddhcp.core.records import StoredBlock
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, LookupMessage, SwarmCodec, read_extension
+from support.claims import ADDRESS, BLOCK, LEASE_S, POOL, receive_classic_claim, states, swarm_of
 from support.swarm_helpers import PEER, lease, message
 from support.virtual_swarm import VirtualSwarm
 

@@ -1,0 +1,89 @@
+"""Running the daemon under another Python, or with only the modules of OpenWrt's package."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.waiting import wait_until
+from support.machine import run
+from support.openwrt import RECIPE
+
+# The modules that OpenWrt splits off python3-light, by package (lang/python/python3/files in its packages feed).
+SPLIT = {
+    "asyncio": "asyncio", "codecs": "unicodedata", "ctypes": "ctypes _ctypes", "dbm": "dbm", "email": "email",
+    "decimal": "decimal _decimal", "logging": "logging", "lzma": "lzma _lzma", "multiprocessing": "multiprocessing",
+    "ncurses": "curses", "openssl": "_ssl _hashlib", "pydoc": "pydoc doctest", "readline": "readline",
+    "sqlite3": "sqlite3 _sqlite3", "unittest": "unittest", "urllib": "urllib", "uuid": "uuid", "xml": "xml xmlrpc",
+}  # fmt: skip
+ROOT = Path(__file__).resolve().parents[2]
+TIMEOUT_S = 240  # emulated, and byte-compiled at its first start
+START = "import sys; sys.path.insert(0, {!r}); from ddhcp.daemon.main import main; sys.exit(main())"
+FROM_SOURCE = START.format(str(ROOT / "src"))
+MAC = "02:00:00:00:00:77"
+
+
+def recipe_words(variable: str) -> list[str]:
+    return re.findall(rf"^ *{variable}:=(.*)$", (RECIPE / "Makefile").read_text(), re.MULTILINE)[0].split()
+
+
+def absent_modules() -> list[str]:
+    """Return the standard modules that a router lacks after installing the package."""
+    depends = recipe_words("DEPENDS")
+    return [name for package, names in SPLIT.items() if f"+python3-{package}" not in depends for name in names.split()]
+
+
+@pytest.fixture
+def links(isolated: None) -> Iterator[None]:
+    """The daemon's two interfaces and a further LAN, each a veth pair."""
+    pairs = {"client0": "clt0", "server0": "far0", "lan0": "clt1"}
+    for ours, theirs in pairs.items():
+        run("ip", "link", "add", ours, "type", "veth", "peer", "name", theirs)
+        for name in (ours, theirs):
+            run("ip", "link", "set", name, "up")
+    run("ip", "address", "add", "10.0.0.1/16", "dev", "client0")  # large enough for a writer process
+    run("ip", "address", "add", "192.168.1.1/24", "dev", "lan0")
+    yield
+    for name in pairs:
+        run("ip", "link", "delete", name)
+
+
+@contextmanager
+def running(command: list[str], log: Path, ready: str = "blocks-claimed") -> Iterator[None]:
+    """Run a server from the moment it logs ``ready``, and expect a clean exit."""
+    environment = {**os.environ, "PYTHONPYCACHEPREFIX": str(ROOT / "build" / "bytecode")}
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
+    with log.open("wb") as output:
+        server = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    try:
+        wait_until(lambda: ready in log.read_text() or server.poll() is not None, TIMEOUT_S, ready)
+        assert server.poll() is None, log.read_text()
+        yield
+    finally:
+        server.terminate()
+        assert server.wait(TIMEOUT_S) == 0, log.read_text()
+    assert "Traceback" not in log.read_text()
+
+
+def flags(directory: Path) -> list[str]:
+    files = ["-C", str(directory / "ctl"), "--store", str(directory / "leases.sqlite")]
+    return ["-L", "-t", "2", "-i", "server0", "-c", "client0", *files]
+
+
+def lease(interface: str = "clt0") -> int:
+    """Return the address that a client on the interface gets."""
+    client = DhcpClient(bytes.fromhex(MAC.replace(":", "")), random.Random(1))
+    with closing(ClientGroup(interface, [client])) as crowd:
+        client.start(time.monotonic())
+        crowd.run(lambda: bool(client.address), TIMEOUT_S)
+    assert client.address
+    return client.address
