@@ -31,18 +31,17 @@ from ddhcp.daemon.shared_config.labels import label_of
 from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
-from support import public_names
+from support import public_names, releases
 from support.dhcp6 import SUBNET
 from support.shared_config import unstarted_manager
 
 PROMISES = Path(__file__).parent / "promises"
-RELEASES = ("9f28d78", "7812f38", "f7edac8", "2b0f748", "e2968623", "32aa08c1")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each released name of one kind with its arguments, fields or labels."""
-    for release in RELEASES:
-        for line in (PROMISES / release / "names.txt").read_text().splitlines():
+    for version in releases.VERSIONS:
+        for line in (releases.promises(version) / "names.txt").read_text().splitlines():
             first, name, *rest = line.split()
             if first == kind:
                 yield name, rest

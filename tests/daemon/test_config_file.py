@@ -13,13 +13,14 @@ import pytest
 from ddhcp.daemon.shared_config import storage
 from ddhcp.daemon.shared_config.records import RecordMap, decode
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from support import releases
 
 
 class Saved:
     """A released file, and the states and sizes that it has had since."""
 
     def __init__(self, directory: Path) -> None:
-        self.path = Path(shutil.copy(Path(__file__).parents[1] / "promises/f7edac8/store.config", directory))
+        self.path = Path(shutil.copy(releases.promises("0.3.0") / "store.config", directory))
         self.file = ConfigFile(directory / "store")
         self.states: list[RecordMap] = [self.file.load()]
         self.file.save(self.states[0])

@@ -1,4 +1,4 @@
-"""The files and peer messages about host names, as release f7edac8 wrote them."""
+"""The files and peer messages about host names, as release 0.3 wrote them."""
 
 from __future__ import annotations
 
@@ -11,8 +11,9 @@ from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
 from ddhcp.daemon.names.first_use import FirstUseTimes
 from ddhcp.daemon.names.leases import NamedLease
+from support import releases
 
-RELEASE = Path(__file__).parents[1] / "promises" / "f7edac8"
+RELEASE = releases.promises("0.3.0")
 LAPTOP, DESKTOP, LAMP = (bytes((2, 0, 0, 0, 0, number)) for number in (1, 2, 3))
 
 

@@ -1,13 +1,13 @@
 """The file of registered addresses grows by a line for each change, and reads back as the core's table."""
 
 import shutil
-from pathlib import Path
 
 import pytest
 
 from ddhcp.daemon.api import registered_addresses as module
 from ddhcp.daemon.api.registered_addresses import RETRY_AFTER_S, SAVE_AFTER_S, RegisteredAddresses
 from ddhcp.daemon.runtime.deferred import Deferred, settled
+from support import releases
 from support.dhcp6 import Lan6
 
 A, B, C = (f"2001:db8:1::{name}:0:1" for name in "abc")
@@ -43,7 +43,7 @@ class Server:
 
 
 def test_each_change_appends_one_line_also_to_the_file_of_version_0_5(tmp_path):
-    shutil.copy(Path(__file__).parents[1] / "promises/e2968623/store.registered", tmp_path)
+    shutil.copy(releases.promises("0.5.0") / "store.registered", tmp_path)
     server = Server(tmp_path)
     server.register(A, B, C)
     before, inode = server.file.read_text(), server.file.stat().st_ino

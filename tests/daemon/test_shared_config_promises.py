@@ -1,4 +1,4 @@
-"""The shared configuration stays compatible with releases f7edac8, 2b0f748 and e2968623."""
+"""The shared configuration stays compatible with earlier releases."""
 
 from __future__ import annotations
 
@@ -14,15 +14,14 @@ import pytest
 from ddhcp.daemon.cluster import config_transfer
 from ddhcp.daemon.shared_config import change_log, labels
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from support import releases
 from support.api_host import CONFIG
 from support.cluster import PRINTER, Cluster, restart, unconfirmed
 from support.shared_config import unstarted_manager
 
-RELEASED = Path(__file__).parents[1] / "promises/f7edac8/store.config"
-
 
 def test_a_released_file_opens_whole(tmp_path: Path) -> None:
-    shutil.copy(RELEASED, tmp_path)
+    shutil.copy(releases.promises("0.3.0") / "store.config", tmp_path)
     for _ in ("open", "reopen"):
         effective = unstarted_manager(store=tmp_path / "store").effective
         shared, policy = effective.shared, effective.config.policy
@@ -43,7 +42,7 @@ def test_a_released_file_opens_whole(tmp_path: Path) -> None:
 
 
 def test_a_released_file_with_appended_changes_opens_whole(tmp_path: Path) -> None:
-    shutil.copy(RELEASED.parents[1] / "2b0f748/store.config", tmp_path)
+    shutil.copy(releases.promises("0.4.0") / "store.config", tmp_path)
     effective = unstarted_manager(store=tmp_path / "store").effective
     assert effective.config.lease_time_s == 3 * 3600
     assert [each.address for each in effective.config.policy.reservations] == [0x0A000011]
@@ -51,7 +50,7 @@ def test_a_released_file_with_appended_changes_opens_whole(tmp_path: Path) -> No
 
 
 def test_a_released_file_with_labels_opens_whole(tmp_path: Path) -> None:
-    shutil.copy(RELEASED.parents[1] / "e2968623/store.config", tmp_path)
+    shutil.copy(releases.promises("0.5.0") / "store.config", tmp_path)
     effective = unstarted_manager(store=tmp_path / "store").effective
     assert labels.label_of(effective.shared, bytes.fromhex("02005e100001")) == "Living room TV"
     reservation = json.loads(effective.shared.values["reservation 02:00:5e:10:00:11"])

@@ -21,6 +21,7 @@ from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import MAIN, Node, enter_realm
 from ddhcp.testbed.waiting import wait_until
+from support import releases
 from support.clients6 import PROGRAMS, Client, prefix_of
 from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, link_local, mac, open_site
@@ -140,8 +141,7 @@ def test_clients_keep_their_leases_and_routes_through_the_death_of_either_server
 
 @pytest.mark.parametrize("site", [7], indirect=True)
 def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site: Site, tmp_path: Path) -> None:
-    archive = subprocess.check_output(["git", "archive", "2b0f748", "src"], cwd=Path(__file__).parents[2])
-    subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
+    sources = releases.extract("0.4.0", tmp_path)
     file = tmp_path / "pair.toml"
     file.write_text(f'client-interfaces = ["lan0"]\n{TIMERS}{subnet(1)}')
 
@@ -163,7 +163,7 @@ def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site:
 
     for server in SERVERS:
         site.plug(server, 0, f"2001:db8:1::{server + 1}/64")
-    nodes = [start(server, {"PYTHONPATH": str(tmp_path / "src")}) for server in SERVERS]
+    nodes = [start(server, {"PYTHONPATH": str(sources)}) for server in SERVERS]
     site.plug(ROUTER, 0, "2001:db8:1::3/64")
     site.advertise(ROUTER, 0)
     wait(lambda: all("learning-ended" in node.read_log() for node in nodes), "both servers")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
 from collections.abc import Iterator
 from functools import partial
 from ipaddress import IPv4Address
@@ -15,6 +14,7 @@ import pytest
 from ddhcp import __version__
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed.waiting import wait_until
+from support import releases
 from support.hosts import TIMEOUT_S, Host
 from support.lived_in.daemons import LivedInSite
 from support.lived_in.network import ANNEX, DEVICES, DOMAIN, GUESTS, HOME, newcomer
@@ -25,18 +25,18 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def released_site(isolated: None, tmp_path: Path) -> Iterator[LivedInSite]:
-    archive = subprocess.check_output(["git", "archive", "e2968623", "src"], cwd=Path(__file__).parents[2])
-    subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
+def released_site(isolated: None, release: str, tmp_path: Path) -> Iterator[LivedInSite]:
+    sources = releases.extract(release, tmp_path)
     with contextlib.ExitStack() as resources:
-        yield LivedInSite(tmp_path, resources, tmp_path / "src")
+        yield LivedInSite(tmp_path, resources, sources)
 
 
 def version(server: Host) -> str:
     return server.json("ddhcpctl status")["version"]
 
 
-def test_all_devices_keep_their_addresses(released_site: LivedInSite) -> None:
+@pytest.mark.parametrize("release", releases.VERSIONS[-2:])
+def test_all_devices_keep_their_addresses(released_site: LivedInSite, release: str) -> None:
     site, residents, numbers = released_site, released_site.residents, count()
     programs = [RealClient(site.home, name) for name in PROGRAMS]
     residents.move_in()
@@ -54,7 +54,7 @@ def test_all_devices_keep_their_addresses(released_site: LivedInSite) -> None:
         assert len(set(in_use)) == len(in_use)
 
     for server in site.servers:
-        assert version(server) == "0.5.0"
+        assert version(server) == release
         site.stop(server)
         check_service(HOME, GUESTS, ANNEX)
         del server.environment["PYTHONPATH"]

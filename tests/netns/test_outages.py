@@ -19,10 +19,10 @@ from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.pair import SERVERS, DdhcpPair
+from support import releases
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
-ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60
 
 
@@ -102,12 +102,10 @@ def test_a_broken_sync_cable_is_reported_as_a_partition(pair: DdhcpPair) -> None
     assert len(pair.bound(pair.join(10), TIMEOUT_S)) == 10
 
 
-@pytest.mark.parametrize("release", ["7812f38", "9f28d78"])
+@pytest.mark.parametrize("release", releases.WITHOUT_FAILOVER)
 def test_a_rolling_upgrade_costs_no_client_its_address(pair: DdhcpPair, tmp_path: Path, release: str) -> None:
-    archive = subprocess.run(["git", "-C", ROOT, "archive", release, "src"], capture_output=True, check=False)
-    assert archive.returncode == 0, f"this test needs the git history (git fetch --unshallow): {archive.stderr!r}"
-    subprocess.run(["tar", "-xC", tmp_path], input=archive.stdout, check=True)
-    pair.sources = dict.fromkeys(SERVERS, tmp_path / "src")
+    sources = releases.extract(release, tmp_path)
+    pair.sources = dict.fromkeys(SERVERS, sources)
     pair.lease_s = 3600
     pair.start(*SERVERS)
     pair.lan.mesh.wait_for_blocks(TIMEOUT_S)

@@ -23,11 +23,11 @@ from ddhcp.testbed.nodes import Node, enter_realm
 from ddhcp.testbed.pair import SERVERS, DdhcpPair, has_lost_lease
 from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
+from support import releases
 from support.machine import run
 
 pytestmark = pytest.mark.netns
 
-ROOT = Path(__file__).resolve().parents[2]
 PATIENCE_S = 60
 QUICK = "claiming = { learning-phase = false, tentative-timeout = 2 }\n"
 RELAY = 2  # a realm
@@ -187,14 +187,13 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("release", "has_key"), [("f7edac8", False), ("f7edac8", True), ("2b0f748", True), ("e2968623", False)]
+    ("release", "has_key"),
+    [("0.3.0", False), ("0.3.0", True), ("0.4.0", True), ("0.5.0", False), (releases.LATEST, False)],
 )
 def test_a_released_pair_replicates_throughout_an_upgrade(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool
 ) -> None:
-    archive = subprocess.run(["git", "-C", ROOT, "archive", release, "src"], capture_output=True, check=False)
-    assert archive.returncode == 0, f"this test needs the git history (git fetch --unshallow): {archive.stderr!r}"
-    subprocess.run(["tar", "-xC", tmp_path], input=archive.stdout, check=True)
+    sources = releases.extract(release, tmp_path)
     key = tmp_path / "key"
     key.write_text("a key for both of these nodes")
     key.chmod(0o600)
@@ -205,7 +204,7 @@ def test_a_released_pair_replicates_throughout_an_upgrade(
             nodes = list(pair.lan.mesh.nodes.values())
             assert pair.run_until(lambda: are_partners(nodes, len(pair.clients)), PATIENCE_S)
 
-        pair.sources = dict.fromkeys(SERVERS, tmp_path / "src")
+        pair.sources = dict.fromkeys(SERVERS, sources)
         pair.start(*SERVERS)
         pair.settle()
         add_replicated_leases()

@@ -18,6 +18,7 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support import releases
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -146,9 +147,8 @@ def test_ten_thousand_reservations_reach_every_node(swarm: Swarm) -> None:
 
 
 def test_reservations_are_exchanged_with_version_0_2_and_survive_its_upgrade(swarm: Swarm) -> None:
-    archive = subprocess.check_output(["git", "archive", "7812f38", "src"], cwd=Path(__file__).parents[2])
-    subprocess.run(["tar", "-x"], input=archive, cwd=swarm.directory, check=True)
-    swarm.start(0, environment={"PYTHONPATH": str(swarm.directory / "src")})
+    sources = releases.extract("0.2.0", swarm.directory)
+    swarm.start(0, environment={"PYTHONPATH": str(sources)})
     swarm.start(1)
     swarm.ctl(0, "reserve", PRINTER, "10.0.1.1", "--name", "printer")
     assert "a (older version" in swarm.ctl(1, "reserve", CAMERA, "10.0.1.2")

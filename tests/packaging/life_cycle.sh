@@ -1,5 +1,6 @@
 # The life of a server that pipx has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
 #   INSTALL, UPGRADE, ...   the manual's commands
+#   LAST_RELEASE            the version of the clone's previous commit
 #   NOTIFY                  flags of ddhcp init for alerts
 #   PARTNER_PROGRAMS        the second server's own installation, which stays as it is
 . "$ROOT/tests/docs/pair.sh"
@@ -74,7 +75,7 @@ git clean -qfdx
 git reset -q --hard HEAD~
 sh -ec "$INSTALL"
 $JOIN
-reports env 's["version"] == "0.5.0"'
+reports env "s['version'] == '$LAST_RELEASE'"
 serves_alone 2
 sh -ec "$UPGRADE"
 sh -ec "$RESTART"

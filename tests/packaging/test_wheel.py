@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from support import releases
 from support.machine import PATH, Machine, NoInit, run
 from support.receivers import MailServer, WebServer
 
@@ -34,7 +35,6 @@ DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources a
 DASHBOARD += "print(r.files('ddhcp').joinpath('daemon/http/static/index.html').read_text()[:15])"
 UNIT = "/etc/systemd/system/ddhcp@.service"
 SOURCES = ("src", "packaging", "setup.py", "pyproject.toml", "README.md", "LICENSE")
-LAST_RELEASE = "e2968623"
 
 
 @pytest.fixture
@@ -70,8 +70,7 @@ def make_clone(machine: Machine, checkout: Path) -> None:
     origin = machine.path("/root/origin")
     git = ("git", "-C", str(origin), "-c", "user.name=test", "-c", "user.email=test@example.org")
     run("git", "init", str(origin))
-    run("git", "-C", str(ROOT), "archive", f"--output={origin}.tar", LAST_RELEASE, *SOURCES)
-    run("tar", "-C", str(origin), "-xf", f"{origin}.tar")
+    releases.extract(releases.LATEST, origin, SOURCES)
     run(*git, "add", ".")
     run(*git, "commit", "-m", "The last release")
     run(*git, f"--work-tree={ROOT}", "add", "--all", *SOURCES)
@@ -98,6 +97,7 @@ def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(
         return
     programs = str(Path(sys.executable).parent)
     variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "PARTNER_PROGRAMS": programs, "INSTALL": command}
+    variables["LAST_RELEASE"] = releases.LATEST
     variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
     variables["UNINSTALL"], variables["RETIRE"], variables["PURGE"] = commands_under("install.md", "Uninstall")
     (variables["REPLACE"],) = commands_under("two-servers.md", "Replace a server")

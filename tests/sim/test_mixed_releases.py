@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from ddhcp.sim.main import main
 from ddhcp.sim.scenario_runner import ScenarioRunner
 from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
+from support import releases
 
 PACKAGE = Path(ddhcp.__file__).parent
 pytestmark = pytest.mark.interpreted  # a compiled package cannot be loaded under another name
@@ -37,11 +37,10 @@ def test_nodes_loaded_from_a_directory_give_the_same_trace() -> None:
         assert report.digest == run(Simulation(setup, seed)).digest
 
 
-@pytest.fixture(scope="module", params=["7812f38", "9f28d78"])
+@pytest.fixture(scope="module", params=releases.WITHOUT_FAILOVER)
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
     directory = tmp_path_factory.mktemp(request.param)
-    archive = subprocess.check_output(["git", "archive", request.param, "src"], cwd=Path(__file__).parents[2])
-    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    releases.extract(request.param, directory)
     return str(directory)
 
 
@@ -111,7 +110,7 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["f7edac8", "2b0f748", "e2968623"], indirect=True)
+@pytest.mark.parametrize("release", releases.PARTNERS, indirect=True)
 @pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
 def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: str, share: float) -> None:
     """Replicas (I15) and status (I18) are checked between the releases as between current servers."""
@@ -123,7 +122,7 @@ def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: st
     assert "I15" in without_replication.invariants()
 
 
-@pytest.mark.parametrize("release", ["9f28d78"], indirect=True)
+@pytest.mark.parametrize("release", ["0.1.0"], indirect=True)
 def test_an_older_node_that_spins_ends_the_run(release: str) -> None:
     """Version 0.1 never clears its timer for claiming more blocks once no client waits in a subnet."""
     report, _ = Campaign("upgrade", {"older": release}).run(70099)

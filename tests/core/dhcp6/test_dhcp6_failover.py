@@ -2,10 +2,8 @@
 
 import logging
 import random
-import subprocess
 from dataclasses import replace
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 
@@ -17,6 +15,7 @@ from ddhcp.dhcp6 import Message, Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.sim.older_releases import older_release
+from support import releases
 from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, valid, withdrawn
 from support.virtual_lan import LEASE_S, mac
 
@@ -342,8 +341,7 @@ def test_ipv6_comes_and_goes_without_disturbing_ipv4():
 
 
 def test_a_partner_of_release_0_3_keeps_replicating_ipv4(tmp_path):
-    archive = subprocess.check_output(["git", "archive", "f7edac8", "src"], cwd=Path(__file__).parents[3])
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
+    releases.extract("0.3.0", tmp_path)
     lan = Lan6(1)
     lan.add(older_release(str(tmp_path)).node(lan.nodes[0].config, random.Random(1)))
     lan.nodes[1].check_invariants = lambda: None

@@ -3,11 +3,9 @@
 import random
 import re
 import sqlite3
-import subprocess
 from contextlib import closing
 from dataclasses import astuple
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 
@@ -22,6 +20,7 @@ from ddhcp.sim.disk import Disk
 from ddhcp.sim.older_releases import older_release
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.schema import MIGRATIONS
+from support import releases
 from support.dhcp6 import PD, SUBNET, Lan6, address, prefix
 from support.virtual_lan import mac
 
@@ -33,8 +32,7 @@ POLICY = Policy(subnets6=(SUBNET,), reservations=(HOST,))
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
     directory = tmp_path_factory.mktemp("release")
-    archive = subprocess.check_output(["git", "archive", "2b0f748", "src"], cwd=Path(__file__).parents[3])
-    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    releases.extract("0.4.0", directory)
     return older_release(str(directory))
 
 

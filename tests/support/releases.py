@@ -1,0 +1,52 @@
+"""The table of releases, and their sources from git's history."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+# Oldest first. Each commit also names a directory of tests/promises.
+COMMITS = {
+    "0.1.0": "9f28d78",
+    "0.2.0": "7812f38",
+    "0.3.0": "f7edac8",
+    "0.4.0": "2b0f748",
+    "0.5.0": "e2968623",
+    "0.6.0": "32aa08c1",
+}
+VERSIONS = tuple(COMMITS)
+LATEST = VERSIONS[-1]
+OLDEST_PARTNER = "0.3.0"
+WITHOUT_FAILOVER = VERSIONS[: VERSIONS.index(OLDEST_PARTNER)]
+PARTNERS = VERSIONS[VERSIONS.index(OLDEST_PARTNER) :]
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def promises(version: str) -> Path:
+    """Return the directory with a release's public names and stored files."""
+    return ROOT / "tests/promises" / COMMITS[version]
+
+
+def extract(version: str, directory: Path, paths: tuple[str, ...] = ("src",)) -> Path:
+    """Unpack a release into ``directory``, and return its ``src``.
+
+    A shallow clone or a source archive lacks the release. The test is then skipped, or with DDHCP_REQUIRE_RELEASES,
+    which .ci/run sets, it fails.
+    """
+    commit = COMMITS[version]
+    if not _has_commit(commit):
+        end = pytest.fail if os.environ.get("DDHCP_REQUIRE_RELEASES") else pytest.skip
+        end(f"release {version} is not in this checkout's history; use a full clone, or run `git fetch --unshallow`")
+    archive = subprocess.check_output(["git", "archive", commit, *paths], cwd=ROOT)
+    subprocess.run(["tar", "--no-same-owner", "-xC", directory], input=archive, check=True)
+    return directory / "src"
+
+
+def _has_commit(commit: str) -> bool:
+    if not (ROOT / ".git").exists() or shutil.which("git") is None:
+        return False
+    return subprocess.run(["git", "cat-file", "-e", commit], cwd=ROOT, capture_output=True, check=False).returncode == 0
