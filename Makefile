@@ -43,18 +43,18 @@ venv: $(VENV)/runtime.stamp ## build .venv with ddhcp in it, from the lock file
 
 venv-dev: $(VENV)/dev.stamp ## add the development tools to .venv
 
-$(VENV)/runtime.stamp: requirements.lock pyproject.toml
+$(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
 		{ echo "ddhcp needs Python 3.11 or later; name one with make PYTHON=..." >&2; exit 1; }
 	@PYTHON=$(PYTHON) tools/need venv=python3-venv
 	@test -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
 	@echo "Installing into $(VENV)"
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 	@touch $@
 
 # uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
-$(VENV)/dev.stamp: requirements-dev.lock $(VENV)/runtime.stamp
+$(VENV)/dev.stamp: requirements/dev.lock $(VENV)/runtime.stamp
 	@echo "Installing the development tools into $(VENV)"
 	@sed -n '/^uv==/,/[^\\]$$/p' $< >$(VENV)/uv.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
@@ -63,10 +63,10 @@ $(VENV)/dev.stamp: requirements-dev.lock $(VENV)/runtime.stamp
 	@touch $@
 
 # The wheel's dependencies, so that the tests need no network.
-build/wheels.stamp: requirements.lock requirements-dev.lock $(VENV)/dev.stamp
-	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements.lock \
+build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.stamp
+	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock \
 		--dest build/wheels
-	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements-dev.lock >build/versions.txt
+	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements/dev.lock >build/versions.txt
 	@$(BIN)/pip download --quiet --disable-pip-version-check --constraint build/versions.txt apprise --dest build/wheels
 	@touch $@
 
@@ -89,7 +89,7 @@ build/newest-python: | build/pythons-all.stamp
 		ln -sf conda/envs/newest/bin/python3 $@; \
 	else ln -sf pythons/python3.13 $@; fi
 
-build/newest.stamp: requirements-dev.lock $(VENV)/dev.stamp | build/newest-python
+build/newest.stamp: requirements/dev.lock $(VENV)/dev.stamp | build/newest-python
 	@$(BIN)/uv venv --quiet --clear --python build/newest-python build/newest
 	@$(BIN)/uv pip install --quiet --python build/newest --constraint $< --editable '.[dns,etcd,http]' pytest hypothesis
 	@touch $@
@@ -101,12 +101,12 @@ build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(C
 	@touch $@
 
 # Debian 12's podman-compose ignores network_mode.
-build/compose.stamp: requirements-compose.lock $(VENV)/dev.stamp
+build/compose.stamp: requirements/compose.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/compose -r $<
 	@touch $@
 
 # Kea 3.0 with its shell, clients of its API, Ansible, and the API server of Kubernetes.
-build/automation.stamp: requirements-automation.lock tools/debian-root $(VENV)/dev.stamp
+build/automation.stamp: requirements/automation.lock tools/debian-root $(VENV)/dev.stamp
 	@echo "Unpacking the automation tools"
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-compile --upgrade \
 		--target build/automation -r $<
@@ -201,7 +201,7 @@ docs: venv-dev ## regenerate the reference pages
 	@$(BIN)/python tools/documents.py
 
 evaluation: venv-dev ## measure simulated swarms, write docs/evaluation.md (EVALUATION_ARGS="--sizes 10 --seeds 1" for less)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-evaluation.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/evaluation.lock
 	@mkdir -p build
 	@rm -f build/evaluation.jsonl build/mixed.jsonl
 	@$(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
@@ -233,7 +233,7 @@ kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times, and check t
 
 FUZZ_ARGS ?=
 fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30 session")
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-fuzz.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/fuzz.lock
 	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
 PACKETS ?= 1000000
@@ -245,8 +245,8 @@ soak: venv-dev ## run a mesh and a pair under faults for an hour each (SOAK_ARGS
 	@$(BIN)/python -m ddhcp.testbed.soak $(SOAK_ARGS)
 	@$(BIN)/python -m ddhcp.testbed.soak --pair $(SOAK_ARGS)
 
-$(VENV)/docs.stamp: requirements-docs.lock $(VENV)/dev.stamp
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-docs.lock
+$(VENV)/docs.stamp: requirements/docs.lock $(VENV)/dev.stamp
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/docs.lock
 	@touch $@
 
 site: $(VENV)/docs.stamp ## build the manual as HTML in site/
@@ -273,21 +273,16 @@ deb-python: venv
 
 deb: deb-python build/deb.stamp ## build the Debian packages in dist/: pure Python, and compiled for this machine
 
+LOCK := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+	--no-header --no-annotate
 lock: venv-dev ## bring the lock files up to date with pyproject.toml
-	@printf 'setuptools\nwheel\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate --extra http pyproject.toml - -o requirements.lock
-	@printf 'setuptools\nwheel\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate --extra dev pyproject.toml - -o requirements-dev.lock
-	@$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate --extra docs pyproject.toml -o requirements-docs.lock
-	@$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate --extra evaluation pyproject.toml -o requirements-evaluation.lock
-	@$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate --extra fuzz pyproject.toml -o requirements-fuzz.lock
-	@echo podman-compose | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-		--no-emit-index-url --no-header --no-annotate - -o requirements-compose.lock
-	@printf 'ansible-core\nkea-exporter\nnetbox-kea-ng\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
-		--generate-hashes --no-emit-index-url --no-header --no-annotate - -o requirements-automation.lock
+	@printf 'setuptools\nwheel\n' | $(LOCK) --extra http pyproject.toml - -o requirements/runtime.lock
+	@printf 'setuptools\nwheel\n' | $(LOCK) --extra dev pyproject.toml - -o requirements/dev.lock
+	@$(LOCK) --extra docs pyproject.toml -o requirements/docs.lock
+	@$(LOCK) --extra evaluation pyproject.toml -o requirements/evaluation.lock
+	@$(LOCK) --extra fuzz pyproject.toml -o requirements/fuzz.lock
+	@echo podman-compose | $(LOCK) - -o requirements/compose.lock
+	@printf 'ansible-core\nkea-exporter\nnetbox-kea-ng\n' | $(LOCK) - -o requirements/automation.lock
 
 clean: ## remove everything that was built
 	rm -rf $(VENV) build dist site src/*.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis

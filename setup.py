@@ -100,7 +100,7 @@ def tell(text: str) -> None:
 
 def mypy_requirement() -> str:
     """Return the pinned mypy requirement from the lock file."""
-    found = re.search(r"^mypy==[\w.]+", Path("requirements-dev.lock").read_text(), re.MULTILINE)
+    found = re.search(r"^mypy==[\w.]+", Path("requirements/dev.lock").read_text(), re.MULTILINE)
     assert found is not None
     return found[0]
 

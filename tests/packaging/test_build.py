@@ -13,12 +13,13 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("setup.py", "pyproject.toml", "README.md", "requirements-dev.lock")
+SOURCES = ("setup.py", "pyproject.toml", "README.md")
 
 
 def install(tmp_path: Path, **variables: str) -> subprocess.CompletedProcess[str]:
     checkout, target = tmp_path / "checkout", tmp_path / "target"
     shutil.copytree(ROOT / "src", checkout / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
+    shutil.copytree(ROOT / "requirements", checkout / "requirements")
     for name in SOURCES:
         shutil.copy(ROOT / name, checkout)
     environment = {key: value for key, value in os.environ.items() if key != "DDHCP_COMPILE"} | variables
