@@ -3,19 +3,33 @@
 import socket
 import ssl
 from contextlib import closing
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.daemon.alerts.delivery import deliver
-from ddhcp.daemon.alerts.destinations import MAX_URLS, read_destinations
+from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, pinned, read_destinations
 from ddhcp.daemon.alerts.messages import Message
+from ddhcp.daemon.alerts.safeguards import REDIRECTED
 from ddhcp.daemon.setup.notify import wanted_destinations
 from support.certificates import make_certificate
 from support.receivers import PASSWORD, MailServer, WebServer
 
 MESSAGE = Message("[ddhcp] Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
+UNPACKED = Path(__file__).resolve().parents[2] / "build/programs/root"
+
+
+@pytest.fixture(params=["locked", pytest.param("Debian's", marks=pytest.mark.slow)])
+def each_apprise(request, isolated, tmp_path, monkeypatch):
+    """Give the sending process one version of Apprise, and no route to a public service."""
+    if request.param == "Debian's":
+        places = [root / "usr/lib/python3/dist-packages/apprise" for root in (UNPACKED, Path("/"))]
+        found = next(filter(Path.exists, places), None)
+        assert found, "run `tools/unpack slow` first"
+        (tmp_path / "apprise").symlink_to(found)
+        monkeypatch.syspath_prepend(tmp_path)
 
 
 def test_each_destination_gets_the_message_or_has_its_own_error():
@@ -40,8 +54,33 @@ def test_each_destination_gets_the_message_or_has_its_own_error():
     assert (posted["/"]["topic"], posted["/"]["message"]) == ("alarms", MESSAGE.body)
 
 
+@pytest.mark.netns
+def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise):
+    with closing(WebServer()) as web, closing(MailServer()) as mail:
+        expected = {
+            **{f"http://{web.address}/moved/{status}": REDIRECTED for status in (301, 302, 303)},
+            f"mmost://{web.address}/moved/302/token": REDIRECTED,
+            f"http://{web.address}/moved/308": "",
+            "ntfy://localhost": NO_TOPIC,
+            f"NTFYS://user:SECRET@{web.address}/?priority=high": NO_TOPIC,
+            f"ntfy://{web.address}?to=alarms": "",
+            f"{mail.url}&to=admin@example.org&mode=starttls": "the server does not offer TLS on this port",
+        }
+        assert deliver([(url, MESSAGE) for url in expected]) == list(expected.values())
+    assert sorted((each["path"], each["message"]) for each in web.received) == [
+        ("/", MESSAGE.body),
+        ("/final", MESSAGE.body),
+    ]
+    assert not mail.received
+
+
+def test_the_public_ntfy_service_can_be_chosen_on_purpose():
+    assert pinned("ntfy://alarms?mode=cloud") == "ntfy://alarms?mode=cloud"
+
+
+@pytest.mark.netns
 @pytest.mark.slow
-def test_mail_and_chat_over_tls_trust_what_the_system_trusts(tmp_path, monkeypatch):
+def test_mail_and_chat_over_tls_trust_what_the_system_trusts(each_apprise, tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(certificate, key)
@@ -49,18 +88,21 @@ def test_mail_and_chat_over_tls_trust_what_the_system_trusts(tmp_path, monkeypat
         monkeypatch.delenv(name, raising=False)
     with closing(WebServer(tls=tls)) as web, closing(MailServer(tls=tls)) as mail:
         letter = mail.url.replace("mailto://", "mailtos://ddhcp:{}@") + "&to=admin@example.org"
+        web.moved_to = f"http://{web.address}/without-tls"
         expected = {
             f"https://{web.address}/hook": "",
+            f"https://{web.address}/moved/308": REDIRECTED,
             f"ntfys://{web.address}/alarms?mode=private": "",
             f"mmosts://{web.address}/token": "",
             letter.format(quote(PASSWORD)): "",
             letter.format("wrong"): "the mail server refuses the user or password",
         }
         jobs = [(url, MESSAGE) for url in expected]
-        assert deliver(jobs) == ["the server's certificate is not trusted"] * len(jobs)
+        unverified = (letter.format(quote(PASSWORD)) + "&verify=no", MESSAGE._replace(title="unverified"))
+        assert deliver([unverified, *jobs]) == ["", *["the server's certificate is not trusted"] * len(jobs)]
         monkeypatch.setenv("SSL_CERT_FILE", certificate)
         assert deliver(jobs) == list(expected.values())
-    assert [each["subject"] for each in mail.received] == [MESSAGE.title]
+    assert [each["subject"] for each in mail.received] == ["unverified", MESSAGE.title]
     posted = {each["path"]: each for each in web.received}
     assert posted["/hook"]["title"] == posted["/"]["title"] == MESSAGE.title
     assert MESSAGE.title in posted["/hooks/token"]["text"]

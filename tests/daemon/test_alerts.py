@@ -7,6 +7,7 @@ from test_api import Host
 
 from ddhcp.daemon.alerts import service
 from ddhcp.daemon.alerts.episodes import Episodes
+from ddhcp.daemon.alerts.impact import impact_of
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR
 from ddhcp.daemon.api.health import finding
@@ -155,6 +156,35 @@ def test_an_unusable_file_is_reported_and_the_earlier_urls_stay(site):
     site.urls.write_text(PHONE)
     assert site.hosts[0].ask("test-alert")["destinations"] == [{"name": "URL 1 (json)", "error": None}]
     assert site.wait(40) == ["Resolved: Alerts not delivered"]
+
+
+def test_an_ntfy_url_without_a_topic_is_reported_before_it_is_needed(site):
+    site.urls.write_text(f"{PHONE}\nntfy://localhost")
+    site.end(0)
+    site.start(0)
+    assert "URL 2 (ntfy): an ntfy URL needs a host and a topic" in str(site.hosts[0].ask("status")["problems"])
+
+
+@pytest.mark.parametrize(
+    ("is_alone", "store_error", "opening"),
+    [
+        (True, None, "Devices are still served.\n"),
+        (False, "full", "Devices are not served by this server, but a partner still runs"),
+        (True, "full", "Devices are NOT served"),
+    ],
+)
+def test_a_message_first_says_whether_devices_are_served(site, is_alone, store_error, opening):
+    if is_alone:
+        site.end(1)
+    site.hosts[0].store_error = store_error
+    assert site.wait(60)
+    assert site.inbox[PHONE][-1].body.startswith(opening)
+
+
+def test_a_full_pool_and_unanswered_clients_do_not_pass_for_full_service():
+    found = [finding("pool-full", "full", is_failing=True), finding("clients-unanswered", "silence")]
+    assert impact_of(found[:1], ["cellar"]).endswith("new devices may get no address.")
+    assert impact_of(found, ["cellar"]) == "Some devices are NOT served."
 
 
 def sent(*phases):

@@ -16,7 +16,12 @@ PASSWORD = "p@ss"
 
 
 class WebServer(ThreadingHTTPServer):
-    """Keeps each posted JSON object, with its "path". Answers 503 under /broken."""
+    """Keeps each posted JSON object, with its "path". Answers 503 under /broken.
+
+    /moved/STATUS redirects to ``moved_to``, and every GET succeeds.
+    """
+
+    moved_to = "/final"
 
     def __init__(self, host="127.0.0.1", port=0, tls=None):
         super().__init__((host, port), _Handler)
@@ -36,8 +41,16 @@ class WebServer(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         posted = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        self.server.received.append(posted | {"path": self.path})
-        self.send_response(503 if self.path.startswith("/broken") else 200)
+        if self.path.startswith("/moved/"):
+            self.send_response(int(self.path.split("/")[2]))
+            self.send_header("Location", self.server.moved_to)
+        else:
+            self.server.received.append(posted | {"path": self.path})
+            self.send_response(503 if self.path.startswith("/broken") else 200)
+        self.end_headers()
+
+    def do_GET(self):
+        self.send_response(200)
         self.end_headers()
 
     def log_message(self, *arguments):

@@ -286,7 +286,10 @@ class Loop:
             from .alerts.service import Alerts
 
             api, background = self._control_handler.api, self._config.runtime.background
-            self._alerts = Alerts(self._node, api.findings, self._log, self._hooks, background, self._store.path)
+            dashboard = self._cluster.evidence.dashboard
+            self._alerts = Alerts(
+                self._node, api.findings, self._log, self._hooks, background, self._store.path, dashboard=dashboard
+            )
             api.alerts = self._alerts
         if self._alerts is not None:
             self._alerts.configure(settings)

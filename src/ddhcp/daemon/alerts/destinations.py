@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
+from urllib.parse import parse_qs
 
 from ...console.errors import StartError
 from ..process.secret_files import read_secret
@@ -16,6 +17,9 @@ from ..process.secret_files import read_secret
 MAX_URLS: Final = 8  # each takes a thread, and the systemd unit allows 64 tasks
 MAX_FILE_BYTES: Final = 65536
 EXAMPLES: Final = "ntfys://HOST/TOPIC, mailtos://USER:PASSWORD@DOMAIN or a webhook's https://HOST/PATH"
+NO_TOPIC: Final = "an ntfy URL needs a host and a topic, as in ntfys://ntfy.sh/TOPIC"
+_MAIL_WITH_TLS: Final = re.compile(r"^mailto(?=://.*[?&]mode=(ssl|starttls)\b)", re.IGNORECASE)
+_NTFY: Final = re.compile(r"ntfys?://[^/?]*(?P<path>[^?]*)\??(?P<query>.*)", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +33,23 @@ class Destination:
     def digest(self) -> str:
         """What stands for the URL in the saved state."""
         return hashlib.sha256(self.url.encode()).hexdigest()[:16]
+
+
+def pinned(url: str) -> str | None:
+    """Return the URL in a form that no Apprise misreads; None for an ntfy URL without a topic.
+
+    In doubt, Apprise takes the host of an ntfy URL for a topic of the public service. Version 1.2 ignores the TLS mode
+    of ``mailto://``, and sends the password in the clear.
+    """
+    parts = _NTFY.fullmatch(url)
+    if parts is None:
+        return _MAIL_WITH_TLS.sub("mailtos", url)
+    parameters = parse_qs(parts["query"].lower())
+    if parameters.get("mode") == ["cloud"]:
+        return url
+    if not parts["path"].strip("/") and "to" not in parameters:
+        return None
+    return f"{url}{'&' if '?' in url else '?'}mode=private"
 
 
 def parse_destinations(lines: Iterable[str]) -> list[Destination]:

@@ -45,6 +45,12 @@ def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], ret
     return Message(title, "\n\n".join(each.body for each in parts), worst.kind)
 
 
+def framed(message: Message, dashboard: str, impact: str = "") -> Message:
+    """Begin a message with the ``impact`` on devices, and end it with the dashboard's URL. Either may be empty."""
+    paragraphs = (_one_line(impact), message.body, dashboard and f"Dashboard: {dashboard}")
+    return message._replace(body="\n\n".join(filter(None, paragraphs)))
+
+
 def _kind(alert: Alert) -> str:
     return "success" if alert.has_ended else "failure" if alert.level == FAILING else "warning"
 

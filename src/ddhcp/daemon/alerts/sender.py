@@ -16,10 +16,14 @@ from urllib.parse import urlsplit
 
 import apprise
 
+from . import safeguards
+from .destinations import NO_TOPIC, pinned
+
 SEND_TIMEOUT_S: Final = 20.0
 _INVALID: Final = "Apprise does not know this service, or a part of the URL is missing"
 # Apprise only logs why it failed, and may quote the URL there. So nothing but these patterns is passed on.
 _CAUSES: Final = (
+    (safeguards.REDIRECTED, safeguards.REDIRECTED),
     (r"CERTIFICATE_VERIFY_FAILED", "the server's certificate is not trusted"),
     (r"\[SSL|STARTTLS extension", "the server does not offer TLS on this port"),
     (r"\[Errno -?\d+\] ([A-Za-z ]+)", r"\1"),
@@ -54,6 +58,7 @@ def _service(url: str) -> Any:
 
 def _send(service: Any, title: str, body: str, kind: str) -> str:
     _logged.set([])
+    safeguards.verifies_certificate.set(service.verify_certificate)
     service.asset.async_mode = False  # so that it logs in this thread
     if apprise.Apprise(service).notify(body, title, kind, body_format=apprise.NotifyFormat.TEXT):
         return ""
@@ -68,10 +73,16 @@ def main() -> None:
     if trusted := ssl.get_default_verify_paths().cafile:  # requests' own list lacks a site's private authority
         os.environ.setdefault("REQUESTS_CA_BUNDLE", trusted)
     logger = logging.getLogger("apprise")
-    jobs = [(_service(url), message) for url, message in json.load(sys.stdin)]
+    safeguards.install()
+    jobs = []
+    errors = []
+    for given, message in json.load(sys.stdin):
+        url = pinned(given)
+        service = None if url is None else _service(url)
+        jobs.append((service, message))
+        errors.append(NO_TOPIC if url is None else _INVALID if service is None else "")
     logger.addHandler(_Collector())
     logger.setLevel(logging.DEBUG)
-    errors = [_INVALID if service is None else "" for service, _ in jobs]
 
     def run(number: int, service: Any, message: list[str]) -> None:
         errors[number] = _send(service, *message)

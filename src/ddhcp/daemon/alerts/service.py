@@ -24,9 +24,10 @@ from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from . import saved_state
 from .delivery import Job, deliver
-from .destinations import Destination, read_destinations
+from .destinations import NO_TOPIC, Destination, pinned, read_destinations
 from .episodes import Alert, Episodes
-from .messages import compose, trial_message
+from .impact import impact_of
+from .messages import compose, framed, trial_message
 from .outbox import Outbox
 from .saved_state import SENT, UNSENT
 
@@ -34,7 +35,10 @@ LOOK_EVERY_S: Final = 5.0
 
 
 class Alerts:
-    """The alerts of one daemon. ``findings()``: those of its status. The state is saved beside the lease ``store``."""
+    """The alerts of one daemon. ``findings()``: those of its status. The state is saved beside the lease ``store``.
+
+    ``dashboard()``: the URL of its dashboard without a token, or "".
+    """
 
     def __init__(
         self,
@@ -45,6 +49,7 @@ class Alerts:
         run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]],
         store: Path | None,
         clock: Callable[[], float] = boot_time,
+        dashboard: Callable[[], str] = str,
     ) -> None:
         self._node = node
         self._findings = findings
@@ -52,6 +57,7 @@ class Alerts:
         self._hooks = hooks
         self._run_in_thread = run_in_thread
         self._clock = clock
+        self._dashboard = dashboard
         self._path = None if store is None else store.with_name(f"{store.name}.alerts")
         saved = {} if self._path is None else saved_state.load(self._path)
         self._episodes = Episodes()
@@ -83,6 +89,11 @@ class Alerts:
         self._outboxes = {x.digest: self._outboxes.get(x.digest) or Outbox(standing) for x in self._destinations}
         self._file_error, self._is_unsaved = "", True
 
+    @property
+    def urls(self) -> list[str]:
+        """Where messages go. These are secrets."""
+        return [each.url for each in self._destinations]
+
     def problems(self) -> Iterator[Problem]:
         """Report why messages do not arrive."""
         if self._file_error:
@@ -90,9 +101,9 @@ class Alerts:
             yield finding("alerts-failing", text)
         for each in self._destinations:
             outbox = self._outboxes[each.digest]
-            if outbox.error:
+            if error := outbox.error if pinned(each.url) else NO_TOPIC:
                 retry = " Delivery is retried." if outbox.waiting else ""
-                text = f"Alerts do not reach {each.label}: {outbox.error}.{retry} {FINDINGS['alerts-failing'].cure}"
+                text = f"Alerts do not reach {each.label}: {error}.{retry} {FINDINGS['alerts-failing'].cure}"
                 yield finding("alerts-failing", text, subjects=[each.label])
 
     def deadline(self) -> float:
@@ -112,7 +123,7 @@ class Alerts:
         for digest, outbox in self._outboxes.items():
             outbox.add(each for each in changes.to_send if each.key != ("alerts-failing", labels.get(digest)))
         self._is_unsaved |= bool(changes.all or changes.to_send)
-        self._send(now)
+        self._send(found, now)
         self._save()
 
     def _partners_down(self, now: float) -> Iterator[Problem]:
@@ -134,7 +145,11 @@ class Alerts:
         if self._hooks is not None:
             self._hooks.call_for_event("finding", fields)
 
-    def _send(self, now: float) -> None:
+    def _impact(self, found: list[Problem], now: float) -> str:
+        peers = self._node.inspect.known_peers(now)
+        return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.state == "up"])
+
+    def _send(self, found: list[Problem], now: float) -> None:
         if self._is_sending:
             return
         batches: dict[Destination, list[Alert]] = {}
@@ -145,7 +160,8 @@ class Alerts:
                 batches[destination] = due
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
                 retired = {node_name(self._node, each) for each in self._node.inspect.retired()}
-                jobs.append((destination.url, compose(self._node.config.name, due, flapping, retired)))
+                message = compose(self._node.config.name, due, flapping, retired)
+                jobs.append((destination.url, framed(message, self._dashboard(), self._impact(found, now))))
 
         def done(errors: list[str] | Exception) -> None:
             self._is_sending = False
@@ -163,7 +179,8 @@ class Alerts:
         self._read_urls()
         if self._file_error:
             raise RequestError(self._file_error)
-        destinations, message = self._destinations, trial_message(self._node.config.name)
+        destinations = self._destinations
+        message = framed(trial_message(self._node.config.name), self._dashboard())
 
         def done(errors: list[str] | Exception) -> None:
             self._is_testing = False

@@ -1,0 +1,39 @@
+"""What the sending process demands of every service and version of Apprise: verified TLS, and no lossy redirect.
+
+Apprise has no setting for either in version 1.2, so the defaults of the libraries below it are changed.
+"""
+
+from __future__ import annotations
+
+import ssl
+from contextvars import ContextVar
+from http import HTTPStatus
+from typing import Any, Final
+
+import requests
+
+REDIRECTED: Final = "the server redirects the request; use the final address, which must need no login page"
+_KEEP_THE_BODY: Final = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)  # RFC 9110 15.4
+
+verifies_certificate: ContextVar[bool] = ContextVar("verifies_certificate", default=True)  # false with ?verify=no
+
+
+def install() -> None:
+    """Change the defaults for this whole process."""
+    vars(ssl)["_create_stdlib_context"] = _mail_context  # smtplib's default, which verifies nothing
+    requests.Session.rebuild_method = _check_redirect  # type: ignore[method-assign,assignment]
+
+
+def _mail_context(**unused: object) -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    if not verifies_certificate.get():
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def _check_redirect(session: requests.Session, request: Any, response: requests.Response) -> None:
+    """Refuse to drop the message, after which any page would pass for its delivery, and to drop TLS."""
+    drops_tls = response.url.startswith("https:") and not request.url.startswith("https:")
+    if drops_tls or response.status_code not in _KEEP_THE_BODY:
+        raise requests.RequestException(REDIRECTED)
