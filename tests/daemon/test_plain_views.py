@@ -8,6 +8,7 @@ import jsonschema_rs
 import pytest
 
 from ddhcp.control_protocol import replies
+from ddhcp.control_protocol.commands import reply_types
 from ddhcp.daemon.api import check, redundancy, subnet_redundancy
 from ddhcp.daemon.api.declarations import COMMANDS, LEASE_STATES
 from ddhcp.daemon.http.queries import _sample
@@ -67,7 +68,7 @@ def test_both_servers_explain_by_the_latest_renewal(lived_in: LivedInLan) -> Non
 
 def test_replies_have_their_declared_types(lived_in: LivedInLan) -> None:
     server = lived_in.servers[1]
-    assert set(server.api.commands) == set(COMMANDS)
+    assert set(server.api.commands) == set(COMMANDS) == set(reply_types())
     simple = "status statistics blocks map leases peers events options reservations subnets config-status config-log"
     for name, arguments in (
         *((name, {}) for name in simple.split()),
@@ -77,7 +78,7 @@ def test_replies_have_their_declared_types(lived_in: LivedInLan) -> None:
         ("history", {"subject": "nas"}),
         ("reserve-host", {"mac": "02:00:5e:10:00:77", "address": f"{HOME}77"}),
     ):
-        jsonschema_rs.validate(response_of(getattr(replies, COMMANDS[name].reply)), server.ask(name, **arguments))
+        jsonschema_rs.validate(response_of(reply_types()[name]), server.ask(name, **arguments))
 
 
 def test_the_replies_list_all_states_that_the_daemon_has() -> None:

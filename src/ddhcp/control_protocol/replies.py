@@ -45,11 +45,19 @@ class NamedNode(TypedDict):
 # --- status and check -----------------------------------------------------------------------------
 
 
+class Remedy(TypedDict):
+    command: Annotated[str, "A management command for this server, such as peer-down, retire or end-wait"]
+    node: Annotated[str | None, "The command's argument, if it takes a server"]
+
+
 class Problem(TypedDict):
     name: Identifier
     level: Annotated[str, one_of("warning", "failing")]
     text: Annotated[str, "Cause and remedy"]
     summary: Annotated[str, "The text without client data"]
+    remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
+    subnets: Annotated[list[str], "The first four subnets or prefix pools concerned"]
+    server: Annotated[str | None, "In a check, the peer that has the problem; otherwise null"]
 
 
 class StartWait(TypedDict):

@@ -6,10 +6,12 @@ import json
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, overload
 
+from ..control_protocol import commands
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.client_search import FIRST_CURSORS
+from ..control_protocol.commands import Reply
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 
@@ -44,7 +46,13 @@ class Daemon:
         self.path = path
         self._timeout_s = timeout_s
 
-    def ask(self, command: str, **arguments: object) -> Object:
+    @overload
+    def ask(self, command: commands.Command[Reply], **arguments: object) -> Reply: ...  # type: ignore[overload-overlap]
+
+    @overload
+    def ask(self, command: str, **arguments: object) -> Object: ...
+
+    def ask(self, command: str, **arguments: object) -> Any:
         """Send a JSON command to the daemon and return the reply."""
         given = {name: value for name, value in arguments.items() if value is not None}
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
@@ -61,7 +69,7 @@ class Daemon:
 
     def status(self) -> replies.Status:
         """Fetch the node's status."""
-        return cast("replies.Status", self.ask("status"))
+        return self.ask(commands.STATUS)
 
     def _pages(self, command: str, after: object, **arguments: object) -> Iterator[Object]:
         """Yield the pages of a list, from the cursor ``after`` on."""

@@ -16,6 +16,8 @@ from ipaddress import AddressValueError, IPv4Address
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ... import __version__, build
+from ...control_protocol import commands
+from ...control_protocol.commands import Command, Reply
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool, dotted
 from ...core import events as e
@@ -71,6 +73,8 @@ if TYPE_CHECKING:
 
 API_VERSION = 1
 
+Handler = Callable[[Arguments], Reply | Deferred[Reply]]
+
 _INTERPRETED_OPTIONS = {
     OPT_LEASE_TIME: "lease time",
     OPT_SERVER_ID: "server identifier",
@@ -121,55 +125,60 @@ class Api:
         self._runtime_options: set[int] = set()  # options that were set by a request
         self._started_at = time.time()
         self.alerts: AlertSender | None = None
-        self._commands: dict[str, Callable[[Arguments], Mapping[str, object] | Deferred[Any]]] = {
-            "status": lambda arguments: self._status()[0],
-            "check": lambda arguments: self._check.run(),
-            "statistics": self._statistics,
-            "blocks": self._blocks,
-            "map": self._map,
-            "leases": self._leases,
-            "peers": self._peers,
-            "subnets": self._subnets,
-            "events": self._events,
-            "explain": self._explain,
-            "history": lambda arguments: self._host.history(arguments),
-            "options": self._options,
-            "set-option": self._set_option,
-            "remove-option": self._remove_option,
-            "reservations": self._reservations,
-            "reserve": self._reserve,
-            "unreserve": self._unreserve,
-            "reserve-host": lambda arguments: self._client_commands.reserve(arguments),
-            "unreserve-host": lambda arguments: self._client_commands.unreserve(arguments),
-            "import-hosts": lambda arguments: self._client_commands.import_hosts(arguments),
-            "deny": lambda arguments: self._client_commands.deny(arguments),
-            "allow": lambda arguments: self._client_commands.allow(arguments),
-            "release": lambda arguments: self._client_commands.release(arguments),
-            "config-status": lambda arguments: self._config.details(arguments),
-            "config-show": lambda arguments: self._config.show(arguments),
-            "config-apply": lambda arguments: self._config.apply(arguments),
-            "config-merge": lambda arguments: self._config.merge(arguments),
-            "config-remove": lambda arguments: self._config.remove(arguments),
-            "config-set": lambda arguments: self._config.set_values(arguments),
-            "config-rollback": lambda arguments: self._config.rollback(arguments),
-            "config-log": lambda arguments: self._config.log(arguments),
-            "config-restore": lambda arguments: self._config.restore(arguments),
-            "config-resolve": lambda arguments: self._config.resolve(arguments),
-            "config-entries": self._list_entries,
-            "set-entry": self._set_entry,
-            "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
-            "set-subnet": lambda arguments: self._config.set_subnet(arguments),
-            "peer-down": lambda arguments: declare_peer_down(
-                node, self._feed(arguments), arguments, self.cluster.evidence, clock()
+        handlers = (
+            _serve(commands.STATUS, lambda arguments: self._status()[0]),
+            _unchecked(commands.CHECK, lambda arguments: self._check.run()),
+            _serve(commands.STATISTICS, self._statistics),
+            _serve(commands.BLOCKS, self._blocks),
+            _serve(commands.MAP, self._map),
+            _serve(commands.LEASES, self._leases),
+            _serve(commands.PEERS, self._peers),
+            _unchecked(commands.SUBNETS, self._subnets),
+            _unchecked(commands.EVENTS, self._events),
+            _unchecked(commands.EXPLAIN, self._explain),
+            _unchecked(commands.HISTORY, lambda arguments: self._host.history(arguments)),
+            _unchecked(commands.OPTIONS, self._options),
+            _unchecked(commands.SET_OPTION, self._set_option),
+            _unchecked(commands.REMOVE_OPTION, self._remove_option),
+            _unchecked(commands.RESERVATIONS, self._reservations),
+            _serve(commands.RESERVE, self._reserve),
+            _serve(commands.UNRESERVE, self._unreserve),
+            _unchecked(commands.RESERVE_HOST, lambda arguments: self._client_commands.reserve(arguments)),
+            _unchecked(commands.UNRESERVE_HOST, lambda arguments: self._client_commands.unreserve(arguments)),
+            _unchecked(commands.IMPORT_HOSTS, lambda arguments: self._client_commands.import_hosts(arguments)),
+            _unchecked(commands.DENY, lambda arguments: self._client_commands.deny(arguments)),
+            _unchecked(commands.ALLOW, lambda arguments: self._client_commands.allow(arguments)),
+            _unchecked(commands.RELEASE, lambda arguments: self._client_commands.release(arguments)),
+            _unchecked(commands.CONFIG_STATUS, lambda arguments: self._config.details(arguments)),
+            _unchecked(commands.CONFIG_SHOW, lambda arguments: self._config.show(arguments)),
+            _unchecked(commands.CONFIG_APPLY, lambda arguments: self._config.apply(arguments)),
+            _unchecked(commands.CONFIG_MERGE, lambda arguments: self._config.merge(arguments)),
+            _unchecked(commands.CONFIG_REMOVE, lambda arguments: self._config.remove(arguments)),
+            _unchecked(commands.CONFIG_SET, lambda arguments: self._config.set_values(arguments)),
+            _unchecked(commands.CONFIG_ROLLBACK, lambda arguments: self._config.rollback(arguments)),
+            _unchecked(commands.CONFIG_LOG, lambda arguments: self._config.log(arguments)),
+            _unchecked(commands.CONFIG_RESTORE, lambda arguments: self._config.restore(arguments)),
+            _unchecked(commands.CONFIG_RESOLVE, lambda arguments: self._config.resolve(arguments)),
+            _unchecked(commands.CONFIG_ENTRIES, self._list_entries),
+            _unchecked(commands.SET_ENTRY, self._set_entry),
+            _unchecked(commands.SUBNET_SETTINGS, lambda arguments: self._config.subnet_settings(arguments)),
+            _unchecked(commands.SET_SUBNET, lambda arguments: self._config.set_subnet(arguments)),
+            _serve(
+                commands.PEER_DOWN,
+                lambda arguments: declare_peer_down(
+                    node, self._feed(arguments), arguments, self.cluster.evidence, clock()
+                ),
             ),
-            "retire": lambda arguments: retire_peer(
-                node, self._feed(arguments), arguments, self.cluster.evidence, clock()
+            _serve(
+                commands.RETIRE,
+                lambda arguments: retire_peer(node, self._feed(arguments), arguments, self.cluster.evidence, clock()),
             ),
-            "end-wait": lambda arguments: end_waits(node, self._feed(arguments), clock()),
-            "test-alert": lambda arguments: send_test_alert(self.alerts).map(dict),
-            "drain": self._drain,
-            "reload": self._reload,
-        }
+            _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
+            _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(self.alerts)),
+            _serve(commands.DRAIN, self._drain),
+            _unchecked(commands.RELOAD, self._reload),
+        )
+        self._commands = dict(handlers)
 
     @property
     def _pool(self) -> Pool:
@@ -646,6 +655,15 @@ class Api:
 
     def _reload(self, arguments: Arguments) -> Answer | Deferred[Answer]:
         return self._host.reload(dry_run=arguments["dry_run"])
+
+
+def _serve(command: Command[Reply], handler: Handler[Reply]) -> tuple[str, Handler[Any]]:
+    """Return a row of the handler table. The signature makes mypy compare the handler with the command's reply."""
+    return command, handler
+
+
+def _unchecked(command: str, handler: Handler[Any]) -> tuple[str, Handler[Any]]:
+    return command, handler
 
 
 def _declared(request: Arguments) -> Arguments:

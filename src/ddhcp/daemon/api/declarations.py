@@ -1,4 +1,4 @@
-"""Each management command with its arguments and its reply.
+"""The arguments of each management command.
 
 Requests on every transport are validated against this table, and the HTTP endpoints and the OpenAPI document derive
 from it. The daemon imports it at the first request.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
+from ...control_protocol import commands
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT
 from ...control_protocol.json_schema import Schema, array, boolean, integer, ipv4, mapping, nullable, string, unsigned
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MAX_REQUEST, MIN_OPTION_CODE
@@ -26,10 +27,9 @@ LEASE_STATES: Final = tuple(state.value for state in LeaseState)
 _ENVELOPE: Final = ("command", "by")  # the transport sets "by" to the user, for the change log
 
 
-class Command(NamedTuple):
-    """The interface of one command."""
+class Declaration(NamedTuple):
+    """The arguments of one command."""
 
-    reply: str  # a type in ``control_protocol.replies``; by name, as only the HTTP server loads that module
     arguments: Mapping[str, Schema] = {}
     socket_only: Mapping[str, Schema] = {}  # further arguments, which HTTP does not offer
     required: tuple[str, ...] = ()
@@ -89,15 +89,14 @@ _FORM = string("The kind of entry", enum=list(FORMS))
 _DEVICE_NAME = {"device_name": string("The device's host name in a lease on another server")}
 _LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PAGE, default=MAX_PAGE)}
 
-COMMANDS: Final[Mapping[str, Command]] = {
-    "status": Command("Status"),
-    "check": Command("Check"),
-    "statistics": Command("Statistics"),
-    "blocks": Command(
-        "Blocks", {"after": unsigned("First block index", maximum=MAX_BLOCKS, default=0), "limit": LIMIT}
+COMMANDS: Final[Mapping[str, Declaration]] = {
+    commands.STATUS: Declaration(),
+    commands.CHECK: Declaration(),
+    commands.STATISTICS: Declaration(),
+    commands.BLOCKS: Declaration(
+        {"after": unsigned("First block index", maximum=MAX_BLOCKS, default=0), "limit": LIMIT}
     ),
-    "map": Command(
-        "Map",
+    commands.MAP: Declaration(
         {
             "first": unsigned("First block of the window", maximum=MAX_BLOCKS),
             "count": integer("Blocks in the window", minimum=1, maximum=MAX_BLOCKS),
@@ -105,8 +104,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         socket_only={"after": unsigned('The "next" of the previous part', maximum=MAX_BLOCKS)},
     ),
-    "leases": Command(
-        "Leases",
+    commands.LEASES: Declaration(
         {
             "search": string("Part of an address, MAC address, DUID or host name", maxLength=MAX_SUBJECT, default=""),
             "family": string("IPv4 leases, or DHCPv6 leases, which come in no order", enum=["4", "6"], default="4"),
@@ -122,8 +120,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
             "up_to": string("Only count the DHCPv6 leases above this address", maxLength=MAX_SUBJECT, default=""),
         },
     ),
-    "release": Command(
-        "Released",
+    commands.RELEASE: Declaration(
         {
             **_ADDRESS,
             "mac": string("Only if this MAC address holds the lease", maxLength=MAX_SEARCH),
@@ -132,20 +129,18 @@ COMMANDS: Final[Mapping[str, Command]] = {
             **DRY_RUN,
         },
     ),
-    "history": Command(
-        "History",
+    commands.HISTORY: Declaration(
         {**_SUBJECT, "at": unsigned("Only leases valid at this Unix time", maximum=MAX_NUMBER)},
         socket_only={"until": unsigned('The end of a span that begins with "at"', maximum=MAX_NUMBER)},
         required=("subject",),
     ),
-    "explain": Command("LocalExplanation", _SUBJECT, required=("subject",)),
-    "peers": Command("Peers", {"limit": _ALL}),
-    "events": Command(
-        "Events", {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": LIMIT}
+    commands.EXPLAIN: Declaration(_SUBJECT, required=("subject",)),
+    commands.PEERS: Declaration({"limit": _ALL}),
+    commands.EVENTS: Declaration(
+        {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": LIMIT}
     ),
-    "options": Command("Options"),
-    "set-option": Command(
-        "Options",
+    commands.OPTIONS: Declaration(),
+    commands.SET_OPTION: Declaration(
         {
             **_CODE,
             "value": string("Hexadecimal", maxLength=2 * MAX_OPTION_LEN, pattern="^([0-9a-fA-F]{2}){0,255}$"),
@@ -153,16 +148,14 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         required=("code", "value"),
     ),
-    "remove-option": Command("Options", _CODE | DRY_RUN, required=("code",)),
-    "reservations": Command(
-        "Reservations",
+    commands.REMOVE_OPTION: Declaration(_CODE | DRY_RUN, required=("code",)),
+    commands.RESERVATIONS: Declaration(
         {"skip": unsigned("Rows to skip", maximum=MAX_NUMBER, default=0), "limit": _ALL},
         socket_only={"about": string("An address, a device or a name", maxLength=MAX_SUBJECT, default="")},
     ),
-    "reserve": Command("Held", _ADDRESS | DRY_RUN),
-    "unreserve": Command("Held", _ADDRESS | DRY_RUN),
-    "reserve-host": Command(
-        "HostChange",
+    commands.RESERVE: Declaration(_ADDRESS | DRY_RUN),
+    commands.UNRESERVE: Declaration(_ADDRESS | DRY_RUN),
+    commands.RESERVE_HOST: Declaration(
         {
             **DEVICE,
             "address": string("IPv4 address, IPv6 address or prefix; the other kinds are unchanged"),
@@ -182,18 +175,16 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         socket_only=_DEVICE_NAME | _LISTED,
     ),
-    "unreserve-host": Command(
-        "HostChange",
+    commands.UNRESERVE_HOST: Declaration(
         {**DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET, **EDIT},
         socket_only=_LISTED,
     ),
-    "import-hosts": Command("Change", {"hosts": array(mapping("The arguments of reserve-host")), **EDIT}),
-    "deny": Command("Change", DEVICE | EDIT, socket_only=_DEVICE_NAME),
-    "allow": Command("Change", DEVICE | EDIT),
-    "subnets": Command("Subnets"),
-    "subnet-settings": Command("SubnetSettings", _NETWORK, required=("network",)),
-    "set-subnet": Command(
-        "Change",
+    commands.IMPORT_HOSTS: Declaration({"hosts": array(mapping("The arguments of reserve-host")), **EDIT}),
+    commands.DENY: Declaration(DEVICE | EDIT, socket_only=_DEVICE_NAME),
+    commands.ALLOW: Declaration(DEVICE | EDIT),
+    commands.SUBNETS: Declaration(),
+    commands.SUBNET_SETTINGS: Declaration(_NETWORK, required=("network",)),
+    commands.SET_SUBNET: Declaration(
         {
             **_NETWORK,
             "ranges": array(string("FIRST-LAST")),
@@ -205,12 +196,11 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         required=("network",),
     ),
-    "config-status": Command("ConfigStatus"),
-    "config-show": Command(
-        "Config", {"effective": boolean("Include the DHCP settings of this server's file", default=False)}
+    commands.CONFIG_STATUS: Declaration(),
+    commands.CONFIG_SHOW: Declaration(
+        {"effective": boolean("Include the DHCP settings of this server's file", default=False)}
     ),
-    "config-apply": Command(
-        "ConfigApplied",
+    commands.CONFIG_APPLY: Declaration(
         {
             **_DOCUMENT,
             "prune": boolean(
@@ -220,9 +210,8 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         required=("toml",),
     ),
-    "config-merge": Command("ConfigApplied", _DOCUMENT | EDIT, required=("toml",)),
-    "config-remove": Command(
-        "Change",
+    commands.CONFIG_MERGE: Declaration(_DOCUMENT | EDIT, required=("toml",)),
+    commands.CONFIG_REMOVE: Declaration(
         {
             "keys": array(string('"subnet NETWORK" or "class NAME"')),
             "prune": boolean("Also remove the reservations in the subnets", default=False),
@@ -230,15 +219,14 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         required=("keys",),
     ),
-    "config-set": Command(
-        "Change", {"values": mapping("By name; null restores the default"), **EDIT}, required=("values",)
+    commands.CONFIG_SET: Declaration(
+        {"values": mapping("By name; null restores the default"), **EDIT}, required=("values",)
     ),
-    "config-rollback": Command("Change", EDIT),
-    "config-log": Command("ChangeLog", {"version": unsigned("Only this change, in full", maximum=MAX_NUMBER)}),
-    "config-restore": Command("Change", {"version": unsigned(maximum=MAX_NUMBER), **EDIT}, required=("version",)),
-    "config-resolve": Command("Change", {"keys": array(string(), "Only the conflicts of these entries"), **EDIT}),
-    "config-entries": Command(
-        "Entries",
+    commands.CONFIG_ROLLBACK: Declaration(EDIT),
+    commands.CONFIG_LOG: Declaration({"version": unsigned("Only this change, in full", maximum=MAX_NUMBER)}),
+    commands.CONFIG_RESTORE: Declaration({"version": unsigned(maximum=MAX_NUMBER), **EDIT}, required=("version",)),
+    commands.CONFIG_RESOLVE: Declaration({"keys": array(string(), "Only the conflicts of these entries"), **EDIT}),
+    commands.CONFIG_ENTRIES: Declaration(
         {
             "form": _FORM | {"default": "subnet"},
             "about": string(
@@ -246,8 +234,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
             ),
         },
     ),
-    "set-entry": Command(
-        "Change",
+    commands.SET_ENTRY: Declaration(
         {
             "form": _FORM,
             "key": string("The entry to change; omitted for a new one", default=""),
@@ -258,10 +245,10 @@ COMMANDS: Final[Mapping[str, Command]] = {
         },
         required=("form",),
     ),
-    "peer-down": Command("PeerDown", _PEER | DRY_RUN, required=("node",)),
-    "retire": Command("Retired", _PEER | DRY_RUN, required=("node",)),
-    "end-wait": Command("WaitsEnded", DRY_RUN),
-    "test-alert": Command("AlertsTested"),
-    "drain": Command("Draining", DRY_RUN),
-    "reload": Command("Reloaded", DRY_RUN),
+    commands.PEER_DOWN: Declaration(_PEER | DRY_RUN, required=("node",)),
+    commands.RETIRE: Declaration(_PEER | DRY_RUN, required=("node",)),
+    commands.END_WAIT: Declaration(DRY_RUN),
+    commands.TEST_ALERT: Declaration(),
+    commands.DRAIN: Declaration(DRY_RUN),
+    commands.RELOAD: Declaration(DRY_RUN),
 }

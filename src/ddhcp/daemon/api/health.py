@@ -17,6 +17,7 @@ from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from .findings import FAILING, FINDINGS, WARNING
+from .remedies import Remedy
 from .rows import UNKNOWN, address_text
 
 if TYPE_CHECKING:
@@ -33,7 +34,8 @@ class Problem:
     """An occurrence of a finding. ``name`` is that of the catalogue; ``text`` gives the cause and remedy.
 
     ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
-    servers, interfaces or subnets concerned; alerts follow each separately.
+    servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
+    and networks that the text names. ``server``: the peer that has the problem, in a check.
     """
 
     name: str
@@ -41,18 +43,44 @@ class Problem:
     text: str
     example: str = ""
     subjects: tuple[str, ...] = ()
+    remedies: tuple[Remedy, ...] = ()
+    subnets: tuple[str, ...] = ()
+    server: str | None = None
 
     def as_json(self) -> replies.Problem:
         """Return the health problem in the API's format."""
         text = f"{self.text} {self.example}".rstrip()
-        return {"name": self.name, "level": self.level, "text": text, "summary": self.text}
+        return {
+            "name": self.name,
+            "level": self.level,
+            "text": text,
+            "summary": self.text,
+            "remedies": [each.as_json() for each in self.remedies],
+            "subnets": list(self.subnets),
+            "server": self.server,
+        }
 
 
 def finding(
-    name: str, text: str, example: str = "", *, is_failing: bool = False, subjects: Iterable[str] = ()
+    name: str,
+    text: str,
+    example: str = "",
+    *,
+    is_failing: bool = False,
+    subjects: Iterable[str] = (),
+    remedies: Iterable[Remedy] = (),
+    subnets: Iterable[str] = (),
 ) -> Problem:
     """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies."""
-    return Problem(name, FAILING if is_failing else FINDINGS[name].level, text, example, tuple(subjects))
+    return Problem(
+        name,
+        FAILING if is_failing else FINDINGS[name].level,
+        text,
+        example,
+        subjects=tuple(subjects),
+        remedies=tuple(remedies)[:MAX_NAMED],
+        subnets=tuple(dict.fromkeys(subnets))[:MAX_NAMED],
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from ...control_protocol import replies
+from ...control_protocol.commands import reply_types
 from ...control_protocol.json_schema import JSON, Schema, array, boolean, media_type, record, string, with_optional
 from ..api import declarations
 from ..api.arguments import RequestError, bool_argument
@@ -159,7 +159,7 @@ def route(
         schema = record(**fields) | {"required": [key for key in command.required if key in fields]}
         if body == "closed":
             schema["additionalProperties"] = False
-    response = response_of(getattr(replies, command.reply))
+    response = response_of(reply_types()[name])
     return Endpoint(method, path, via or name, summary, response, parameters, schema, errors)
 
 
