@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+from collections import defaultdict
 from ipaddress import IPv4Interface
 from pathlib import Path
 
@@ -57,7 +58,7 @@ def problems(node: Node) -> str:
     ],
 )
 def test_the_dynamic_addresses(text: str, links: list[str], sizes: dict[str, int]) -> None:
-    rows = subnet_rows(started(text, *links), 1.0)
+    rows = subnet_rows(started(text, *links), defaultdict(dict), 1.0)
     assert {row["network"]: row["size"] for row in rows if row["size"] and row["servers"]} == sizes
 
 
@@ -120,5 +121,5 @@ def test_the_store_of_an_earlier_version_is_found_and_kept(tmp_path: Path) -> No
     ],
 )
 def test_a_router_outside_every_subnet_is_sent(text: str, links: list[str]) -> None:
-    rows = subnet_rows(started(f'options.routers = "192.0.2.1"\n{text}', *links), 1.0)
+    rows = subnet_rows(started(f'options.routers = "192.0.2.1"\n{text}', *links), defaultdict(dict), 1.0)
     assert {tuple(row["routers"]) for row in rows} == {("192.0.2.1",)}

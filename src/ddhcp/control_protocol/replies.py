@@ -651,6 +651,7 @@ class ChangedField(TypedDict):
 
 class ChangedEntry(TypedDict):
     key: str
+    device: NotRequired[Annotated[str, "Label or name of the device that the entry is about; untrusted text"]]
     fields: NotRequired[Annotated[list[ChangedField], "The fields that differ, as text"]]
     before: str | None
     after: str | None
@@ -765,18 +766,21 @@ class ConfigStatus(KeyAndConfig):
 # --- reservations ---------------------------------------------------------------------------------
 
 
-class HostFields(TypedDict):
+class HostSettings(TypedDict):
+    boot_file: str | None
+    next_server: Annotated[str | None, "IPv4 address of the boot server"]
+    server_name: Annotated[str | None, "Host name of the boot server"]
+    classes: Annotated[list[str], "Client classes that the host belongs to"]
+    options: Annotated[dict[str, Any], "All of the host's own DHCP options, by name or code"]
+
+
+class HostFields(HostSettings):
     address: Ipv4 | None
     address6: Annotated[str | None, Keywords(format="ipv6")]
     prefix: Annotated[str | None, "The prefix to delegate"]
     deny: bool
     label: Label
     subnets: Annotated[list[str], "That of the IPv4 address, or else those to which the reservation is limited"]
-    boot_file: str | None
-    next_server: Annotated[str | None, "IPv4 address of the boot server"]
-    server_name: Annotated[str | None, "Host name of the boot server"]
-    classes: Annotated[list[str], "Client classes that the host belongs to"]
-    options: Annotated[dict[str, Any], "All of the host's own DHCP options, by name or code"]
 
 
 class Host(HostFields):

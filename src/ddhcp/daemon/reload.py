@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..core import NodeConfig
@@ -14,6 +15,9 @@ from .process.sd_notify import ServiceManager
 from .runtime.background_task import BackgroundTask
 from .runtime.deferred import Deferred
 from .runtime.exception_guard import Callback
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 _LOG_KEYS = tuple(setting.key for setting in schema.SETTINGS if setting.table == "log")
 
@@ -123,11 +127,11 @@ class ReloadRunner:
         self._unwatch = unwatch
         self._apply = apply
         self._task: BackgroundTask[Change] | None = None
-        self._current: Deferred[dict[str, object]] = Deferred()
-        self._next: Deferred[dict[str, object]] | None = None  # requested during a running reload
+        self._current: Deferred[replies.Reloaded] = Deferred()
+        self._next: Deferred[replies.Reloaded] | None = None  # requested during a running reload
         self._is_dry_run = False
 
-    def start(self, dry_run: bool = False) -> Deferred[dict[str, object]]:
+    def start(self, dry_run: bool = False) -> Deferred[replies.Reloaded]:
         """Start a configuration reload, whose result lists the applied settings. A ``dry_run`` applies none.
 
         An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
@@ -150,7 +154,7 @@ class ReloadRunner:
         assert self._task is not None
         task, self._task = self._task, None
         self._unwatch(task.fileno())
-        answer: dict[str, object] | Exception = RuntimeError("internal error; see the daemon's log")
+        answer: replies.Reloaded | Exception = RuntimeError("internal error; see the daemon's log")
         try:
             change = task.result()
             if not self._is_dry_run:

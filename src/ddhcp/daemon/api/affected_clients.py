@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import IPv4Network, ip_network
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ...core import Node
 from ...core.policy import Network, Reservation
@@ -18,14 +18,17 @@ from ..runtime.deferred import Deferred, both, settled
 from ..shared_config.entries import DENY, TABLES
 from ..shared_config.overlay import Effective
 from ..shared_config.records import IPV6
-from .arguments import Answer, Arguments
+from .arguments import Arguments
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 ROWS_PER_STEP: Final = 250  # about 2 ms of the main loop
 MAX_NAMED: Final = 20  # leases in an answer; the others are only counted
 _DECIDING_KEYS: Final = (DENY, schema.NETWORK_SETTING.key, dhcp.RANGES.key, *(f"{name} " for name in TABLES))
 
 Row = Mapping[str, Any]
-ListLeases = Callable[[Arguments], Answer | Deferred[Answer]]
+ListLeases = Callable[[Arguments], "replies.Leases | Deferred[replies.Leases]"]
 Background = Callable[[Callable[[], Any]], Deferred[Any]]
 
 
@@ -34,14 +37,14 @@ class Losses:
     """The number of leases that will not be renewed, and the first of them."""
 
     count: int = 0
-    named: tuple[Answer, ...] = ()
+    named: tuple[replies.AffectedLease, ...] = ()
 
     def __add__(self, other: Losses) -> Losses:
         return Losses(self.count + other.count, (*self.named, *other.named)[:MAX_NAMED])
 
-    def as_json(self) -> Answer:
-        """Return the fields of a change's answer."""
-        return {"clients_affected": self.count, "affected": list(self.named)}
+    def added_to(self, answer: replies.Change) -> replies.Change:
+        """Return a change's answer with these leases."""
+        return {**answer, "clients_affected": self.count, "affected": list(self.named)}
 
 
 def _loss(row: Row) -> Losses:
@@ -125,7 +128,7 @@ class AffectedClients:
     def _count_from(self, family: int, after: object, so_far: Losses, result: Deferred[Losses]) -> None:
         """Judge one page in a thread, which lets the loop serve clients between pages."""
 
-        def judge(page: Mapping[str, Any]) -> Deferred[tuple[Losses, object]]:
+        def judge(page: replies.Leases) -> Deferred[tuple[Losses, object]]:
             lost = filter(self._is_lost, page["leases"])
             return self._background(lambda: (sum(map(_loss, lost), so_far), page["next"]))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
+from typing import TYPE_CHECKING
 
 from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_duid
@@ -20,7 +21,6 @@ from ..shared_config.entries import DENY
 from ..shared_config.records import IPV6, MAX_ENTRIES, Changes, RecordMap, Values
 from .arguments import (
     MAX_SEARCH,
-    Answer,
     Arguments,
     RequestError,
     mac_argument,
@@ -31,6 +31,9 @@ from .families import leasable_argument
 from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
 from .reservation_list import ReservationList
 from .rows import binding_fields, hostname_text, mac_text, node_text
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 
 class ClientCommands:
@@ -46,7 +49,7 @@ class ClientCommands:
         self._hosts = hosts
         self._clock = clock
 
-    def reserve(self, arguments: Arguments) -> Deferred[Answer]:
+    def reserve(self, arguments: Arguments) -> Deferred[replies.HostChange]:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
         shown = arguments["limit"]
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
@@ -83,10 +86,10 @@ class ClientCommands:
                 raise RequestError('give an "address" or a "name" to reserve')
             return {**labels.remember(shared, host.mac, "" if label is not None else device_name), **changes}
 
-        def report(results: tuple[Answer, tuple[NodeIdentity, Client] | None]) -> Answer:
+        def report(results: tuple[replies.Change, tuple[NodeIdentity, Client] | None]) -> replies.HostChange:
             answer, found = results
             blocker = _lease_row(found[1]) if found and not _is_named(found[1], host.mac) else None
-            return answer | {"shared": self._hosts.rows(0, shown), "blocked_by": blocker}
+            return {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
 
@@ -125,7 +128,7 @@ class ClientCommands:
             return replace(host, address=suffix, subnet=None)
         return host
 
-    def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
+    def import_hosts(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Add or update many reservations at once. An error names its row, and changes nothing."""
         rows = arguments.get("hosts")
         if not isinstance(rows, list) or len(rows) > MAX_ENTRIES or not all(isinstance(row, dict) for row in rows):
@@ -154,7 +157,7 @@ class ClientCommands:
 
         return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
 
-    def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
+    def unreserve(self, arguments: Arguments) -> Deferred[replies.HostChange]:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
         mac, address, subnet = device_argument(arguments)[0], reserved_argument(arguments), subnet_argument(arguments)
         address = self._hosts.as_reserved(address) if isinstance(address, IPv6Address) else address
@@ -166,9 +169,11 @@ class ClientCommands:
                 raise _not_reserved(mac, subnet)
             return changes
 
-        return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows(0, shown)})
+        return self._config.change(make, arguments).map(
+            lambda answer: {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": None}
+        )
 
-    def deny(self, arguments: Arguments) -> Deferred[Answer]:
+    def deny(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Add a device to the shared deny list. That list has MAC addresses only, so a reservation denies others."""
         mac, kind = device_argument(arguments)
         if kind != dhcp.HOST_MAC.name:
@@ -177,7 +182,7 @@ class ClientCommands:
         key, name = DENY + mac.hex(":"), self._device_name(mac, arguments)
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
-    def allow(self, arguments: Arguments) -> Deferred[Answer]:
+    def allow(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Remove a device from the shared deny list."""
         (mac, kind), current = device_argument(arguments), self._config.manager.effective
         if kind != dhcp.HOST_MAC.name and edits.allow(self._entries_of(current.shared, mac), mac):
@@ -190,14 +195,14 @@ class ClientCommands:
             raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")
         raise RequestError(f"{_subject(mac, None)} is not on the deny list", "not-found")
 
-    def release(self, arguments: Arguments) -> Deferred[Answer]:
+    def release(self, arguments: Arguments) -> Deferred[replies.Released]:
         """Release a lease on the node that holds it. Any ``mac``, ``client_id`` and ``duid`` must match the client."""
         address, text = leasable_argument(self._node, arguments)
         duid = arguments.get("duid", "")
         mac = mac_argument(arguments, "mac") if arguments.get("mac", "") else None
         client_id = arguments["client_id"].lower().replace(":", "") if "client_id" in arguments else None
 
-        def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[Answer]:
+        def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[replies.Released]:
             if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
                 raise RequestError(f"{text} is not leased by any reachable server", "not-found")
             holder, client = found
@@ -216,7 +221,7 @@ class ClientCommands:
 
         return self._cluster.find_lease(address, self._clock()).chain(end)
 
-    def _released(self, holder: NodeIdentity, client: Client, *, is_done: bool) -> Deferred[Answer]:
+    def _released(self, holder: NodeIdentity, client: Client, *, is_done: bool) -> Deferred[replies.Released]:
         if not is_done:
             raise RequestError(
                 f"{node_text(self._node.inspect, holder)} did not confirm; release the lease there", "conflict"
@@ -247,14 +252,14 @@ def _is_named(client: Client, device: bytes) -> bool:
     return device in client_ids.identifiers(client.client_id, client.mac) or _has_client_id(client, device.hex())
 
 
-def _released_fields(client: Client) -> Answer:
+def _released_fields(client: Client) -> replies.Released:
     if client.address < FIRST_SLOT:
         return {"released": dotted(client.address), "mac": mac_text(client.mac)}
     fields = binding_fields(client.binding)
     return {"released": fields["address"], "mac": fields["mac"], "duid": fields["duid"]}
 
 
-def _lease_row(client: Client) -> Answer:
+def _lease_row(client: Client) -> replies.BlockingLease:
     return {
         "address": dotted(client.address),
         "mac": mac_text(client.mac),

@@ -97,7 +97,7 @@ class Host(Protocol):
     def feed_event(self, event: e.Event) -> None:
         """Pass an event to the node and execute the I/O actions that it requests."""
 
-    def history(self, arguments: Arguments) -> Deferred[Answer]:
+    def history(self, arguments: Arguments) -> Deferred[replies.History]:
         """Query the lease history by IP or MAC address."""
 
     def statistics(self) -> dict[str, int]:
@@ -109,7 +109,7 @@ class Host(Protocol):
     def drain(self) -> None:
         """Send pending lease updates to the peers, then stop the daemon."""
 
-    def reload(self, *, dry_run: bool = False) -> Answer | Deferred[Answer]:
+    def reload(self, *, dry_run: bool = False) -> replies.Reloaded | Deferred[replies.Reloaded]:
         """Reload the configuration, or only check it. Failure is a one-line ValueError, raised or deferred."""
 
 
@@ -133,36 +133,36 @@ class Api:
             _serve(commands.MAP, self._map),
             _serve(commands.LEASES, self._leases),
             _serve(commands.PEERS, self._peers),
-            _unchecked(commands.SUBNETS, self._subnets),
-            _unchecked(commands.EVENTS, self._events),
+            _serve(commands.SUBNETS, self._subnets),
+            _serve(commands.EVENTS, self._events),
             _unchecked(commands.EXPLAIN, self._explain),
-            _unchecked(commands.HISTORY, lambda arguments: self._host.history(arguments)),
-            _unchecked(commands.OPTIONS, self._options),
-            _unchecked(commands.SET_OPTION, self._set_option),
-            _unchecked(commands.REMOVE_OPTION, self._remove_option),
-            _unchecked(commands.RESERVATIONS, self._reservations),
+            _serve(commands.HISTORY, lambda arguments: self._host.history(arguments)),
+            _serve(commands.OPTIONS, self._options),
+            _serve(commands.SET_OPTION, self._set_option),
+            _serve(commands.REMOVE_OPTION, self._remove_option),
+            _serve(commands.RESERVATIONS, self._reservations),
             _serve(commands.RESERVE, self._reserve),
             _serve(commands.UNRESERVE, self._unreserve),
-            _unchecked(commands.RESERVE_HOST, lambda arguments: self._client_commands.reserve(arguments)),
-            _unchecked(commands.UNRESERVE_HOST, lambda arguments: self._client_commands.unreserve(arguments)),
-            _unchecked(commands.IMPORT_HOSTS, lambda arguments: self._client_commands.import_hosts(arguments)),
-            _unchecked(commands.DENY, lambda arguments: self._client_commands.deny(arguments)),
-            _unchecked(commands.ALLOW, lambda arguments: self._client_commands.allow(arguments)),
-            _unchecked(commands.RELEASE, lambda arguments: self._client_commands.release(arguments)),
-            _unchecked(commands.CONFIG_STATUS, lambda arguments: self._config.details(arguments)),
-            _unchecked(commands.CONFIG_SHOW, lambda arguments: self._config.show(arguments)),
-            _unchecked(commands.CONFIG_APPLY, lambda arguments: self._config.apply(arguments)),
-            _unchecked(commands.CONFIG_MERGE, lambda arguments: self._config.merge(arguments)),
-            _unchecked(commands.CONFIG_REMOVE, lambda arguments: self._config.remove(arguments)),
-            _unchecked(commands.CONFIG_SET, lambda arguments: self._config.set_values(arguments)),
-            _unchecked(commands.CONFIG_ROLLBACK, lambda arguments: self._config.rollback(arguments)),
-            _unchecked(commands.CONFIG_LOG, lambda arguments: self._config.log(arguments)),
-            _unchecked(commands.CONFIG_RESTORE, lambda arguments: self._config.restore(arguments)),
-            _unchecked(commands.CONFIG_RESOLVE, lambda arguments: self._config.resolve(arguments)),
-            _unchecked(commands.CONFIG_ENTRIES, self._list_entries),
-            _unchecked(commands.SET_ENTRY, self._set_entry),
-            _unchecked(commands.SUBNET_SETTINGS, lambda arguments: self._config.subnet_settings(arguments)),
-            _unchecked(commands.SET_SUBNET, lambda arguments: self._config.set_subnet(arguments)),
+            _serve(commands.RESERVE_HOST, lambda arguments: self._client_commands.reserve(arguments)),
+            _serve(commands.UNRESERVE_HOST, lambda arguments: self._client_commands.unreserve(arguments)),
+            _serve(commands.IMPORT_HOSTS, lambda arguments: self._client_commands.import_hosts(arguments)),
+            _serve(commands.DENY, lambda arguments: self._client_commands.deny(arguments)),
+            _serve(commands.ALLOW, lambda arguments: self._client_commands.allow(arguments)),
+            _serve(commands.RELEASE, lambda arguments: self._client_commands.release(arguments)),
+            _serve(commands.CONFIG_STATUS, lambda arguments: self._config.details(arguments)),
+            _serve(commands.CONFIG_SHOW, lambda arguments: self._config.show(arguments)),
+            _serve(commands.CONFIG_APPLY, lambda arguments: self._config.apply(arguments)),
+            _serve(commands.CONFIG_MERGE, lambda arguments: self._config.merge(arguments)),
+            _serve(commands.CONFIG_REMOVE, lambda arguments: self._config.remove(arguments)),
+            _serve(commands.CONFIG_SET, lambda arguments: self._config.set_values(arguments)),
+            _serve(commands.CONFIG_ROLLBACK, lambda arguments: self._config.rollback(arguments)),
+            _serve(commands.CONFIG_LOG, lambda arguments: self._config.log(arguments)),
+            _serve(commands.CONFIG_RESTORE, lambda arguments: self._config.restore(arguments)),
+            _serve(commands.CONFIG_RESOLVE, lambda arguments: self._config.resolve(arguments)),
+            _serve(commands.CONFIG_ENTRIES, self._list_entries),
+            _serve(commands.SET_ENTRY, self._set_entry),
+            _serve(commands.SUBNET_SETTINGS, lambda arguments: self._config.subnet_settings(arguments)),
+            _serve(commands.SET_SUBNET, lambda arguments: self._config.set_subnet(arguments)),
             _serve(
                 commands.PEER_DOWN,
                 lambda arguments: declare_peer_down(
@@ -176,7 +176,7 @@ class Api:
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
             _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(self.alerts)),
             _serve(commands.DRAIN, self._drain),
-            _unchecked(commands.RELOAD, self._reload),
+            _serve(commands.RELOAD, self._reload),
         )
         self._commands = dict(handlers)
 
@@ -239,7 +239,7 @@ class Api:
             self._node,
             manager,
             confirmations,
-            lambda arguments: self.answer({**arguments, "command": "leases"}),
+            lambda arguments: self._leases(_declared({**arguments, "command": commands.LEASES})),
             self._clock,
             self.cluster.evidence,
         )
@@ -250,12 +250,12 @@ class Api:
 
         return ClientCommands(self._node, self._config, self.cluster, self._hosts, self._clock)
 
-    def _list_entries(self, arguments: Arguments) -> Mapping[str, object] | Deferred[Any]:
+    def _list_entries(self, arguments: Arguments) -> Deferred[replies.Entries]:
         from .forms.commands import list_entries
 
         return list_entries(self._config, arguments)
 
-    def _set_entry(self, arguments: Arguments) -> Deferred[Answer]:
+    def _set_entry(self, arguments: Arguments) -> Deferred[replies.Change]:
         from .forms.commands import set_entry
 
         return set_entry(self._config, arguments)
@@ -392,17 +392,15 @@ class Api:
     def _statistics(self, arguments: Arguments) -> replies.Statistics:
         return {"statistics": self._host.statistics()}
 
-    def _subnets(self, arguments: Arguments) -> Answer:
+    def _subnets(self, arguments: Arguments) -> replies.Subnets:
         node, now = self._node, self._clock()
-        rows, rows6 = subnet_rows(node, now), []
+        judged = {network: each.as_json(now) for network, each in self._redundancy.judgements(now).items()}
+        rows6 = []
         if node.config.policy.subnets6:
             from .dhcp6.subnets import subnet6_rows
 
-            rows6 = subnet6_rows(node, now)
-        judged = self._redundancy.judgements(now)
-        for row in (*rows, *rows6):
-            row["redundancy"] = judged[str(row["network"])].as_json(now)
-        return {"subnets": rows, "subnets6": rows6}
+            rows6 = subnet6_rows(node, judged, now)
+        return {"subnets": subnet_rows(node, judged, now), "subnets6": rows6}
 
     def _blocks(self, arguments: Arguments) -> replies.Blocks:
         first = int_argument(arguments, "after", 0, self._pool.index_limit)
@@ -494,7 +492,7 @@ class Api:
                 row["dashboard"] = url
         return {"peers": rows, "left_out": len(peers) - len(rows)}
 
-    def _events(self, arguments: Arguments) -> Answer:
+    def _events(self, arguments: Arguments) -> replies.Events:
         limit = arguments["limit"]
         if arguments.get("after") is None:
             found, missed = self._recent.last(limit), 0
@@ -543,7 +541,7 @@ class Api:
         devices = [mac.ljust(CHADDR_SIZE, b"\0") for host in hosts for mac in host.hardware_addresses]
         return next((each for each in devices if self._node.inspect.lease_of(each)), devices[0] if devices else None)
 
-    def _options(self, arguments: Arguments) -> Answer:
+    def _options(self, arguments: Arguments) -> replies.Options:
         options, networks6 = self._node.options(), []
         if self._node.config.policy.subnets6:
             from .dhcp6.subnets import option_rows
@@ -575,7 +573,7 @@ class Api:
         self._option_source = option_source
         self._runtime_options.clear()
 
-    def _reservations(self, arguments: Arguments) -> Answer:
+    def _reservations(self, arguments: Arguments) -> replies.Reservations:
         """Return a page of reservations and addresses excluded by the operator.
 
         ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
@@ -600,13 +598,13 @@ class Api:
         """Return the function that passes a command's event to the node, unless the request is a dry run."""
         return (lambda event: None) if arguments["dry_run"] else self._host.feed_event
 
-    def _change_option(self, event: e.SetOption | e.RemoveOption, arguments: Arguments) -> Answer:
+    def _change_option(self, event: e.SetOption | e.RemoveOption, arguments: Arguments) -> replies.Options:
         if not arguments["dry_run"]:
             self._host.feed_event(event)
             self._runtime_options.add(event.code)
         return self._options(arguments)
 
-    def _set_option(self, arguments: Arguments) -> Answer:
+    def _set_option(self, arguments: Arguments) -> replies.Options:
         code = arguments["code"]
         try:
             value = bytes.fromhex(arguments["value"])
@@ -615,7 +613,7 @@ class Api:
         check_option(code, value)
         return self._change_option(e.SetOption(code, value), arguments)
 
-    def _remove_option(self, arguments: Arguments) -> Answer:
+    def _remove_option(self, arguments: Arguments) -> replies.Options:
         code = arguments["code"]
         return self._change_option(e.RemoveOption(code), arguments)
 
@@ -653,7 +651,7 @@ class Api:
             self._host.drain()
         return {"draining": is_meant, "blocks": ours, "takers": takers}
 
-    def _reload(self, arguments: Arguments) -> Answer | Deferred[Answer]:
+    def _reload(self, arguments: Arguments) -> replies.Reloaded | Deferred[replies.Reloaded]:
         return self._host.reload(dry_run=arguments["dry_run"])
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from ...core import Node
 from ...core.ipv6.prefix import Prefix
@@ -28,7 +28,6 @@ from ..shared_config.overrides import overrides_of
 from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
 from . import edit_rules
 from .arguments import (
-    Answer,
     Arguments,
     RequestError,
 )
@@ -39,6 +38,7 @@ from .subnets import node_name
 from .upload import Upload
 
 if TYPE_CHECKING:
+    from ...control_protocol import replies
     from .affected_clients import ListLeases, Losses
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
@@ -75,7 +75,7 @@ class ConfigCommands:
         *,
         counts_clients: bool = False,
         is_document: bool = False,
-    ) -> Deferred[Answer]:
+    ) -> Deferred[replies.Change]:
         """Apply a configuration edit and report which nodes confirmed it. Honours ``dry_run`` and ``base_version``.
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
@@ -101,34 +101,36 @@ class ConfigCommands:
                 raise objections[0]
             return changes if is_document else edit_rules.with_ranges_in_subnets(shared.values, changes)
 
-        def report(edit: Edit) -> Deferred[Answer]:
+        def report(edit: Edit) -> Deferred[replies.Change]:
             losses = self._count_clients(edit) if counts_clients or dry_run else None
             confirmed = self.manager.runtime.background(partial(_describe, edit)).chain(lambda x: confirm(edit, *x))
-            answer = both(confirmed, self._review(edit, objections, dry_run=dry_run)).map(lambda x: x[0] | x[1])
-            return answer if losses is None else both(losses, answer).map(lambda x: x[1] | x[0].as_json())
+            warnings = self._review(edit, objections, dry_run=dry_run)
+            answer: Deferred[replies.Change] = both(confirmed, warnings).map(lambda x: {**x[0], "warnings": x[1]})
+            return answer if losses is None else both(losses, answer).map(lambda x: x[0].added_to(x[1]))
 
-        def confirm(edit: Edit, changed: Difference, difference: Answer, adds_ranges: bool) -> Deferred[Answer]:
+        def confirm(
+            edit: Edit, changed: Difference, difference: replies.Difference, adds_ranges: bool
+        ) -> Deferred[replies.Change]:
+            answer = cast("replies.Change", difference)  # which only adds optional keys
             if warning := self._warning(changed, adds_ranges):
-                difference["warning"] = warning
-            if dry_run:
-                return settled(difference | {"version": edit.before.version})
-            return self._poll(timeout_s).map(lambda nodes: difference | self._outcome(edit) | nodes)
+                answer["warning"] = warning
+            return settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
 
-    def _review(self, edit: Edit, objections: list[RequestError], *, dry_run: bool) -> Deferred[Answer]:
+    def _review(self, edit: Edit, objections: list[RequestError], *, dry_run: bool) -> Deferred[list[str]]:
         """Find what an edit makes worse for clients, and what of it has no effect."""
         from ..config_review import abridged, edit_warnings  # lazy, for less memory
 
         if edit.configurations is None:
-            return settled({"warnings": []})
+            return settled([])
         (before, after), servers = edit.configurations, self._servers()
         # After the edit, each server reports this with its confirmation.
         overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
         found = [*map(str, objections), *(f"{x} is not in force here: {after.overridden[x]}" for x in overridden)]
         return self.manager.runtime.background(
-            lambda: {"warnings": abridged([*found, *edit_warnings(before, after, edit.changes, servers)])}
+            lambda: abridged([*found, *edit_warnings(before, after, edit.changes, servers)])
         )
 
     def _servers(self) -> dict[str, list[str]]:
@@ -168,30 +170,30 @@ class ConfigCommands:
             return settled(Losses())
         return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).find()
 
-    def _outcome(self, edit: Edit) -> Answer:
+    def _with_outcome(self, answer: replies.Change, edit: Edit, nodes: replies.Confirmations) -> replies.Change:
         shared = self.manager.shared
         lost = (key for key, value in edit.changes.items() if is_entry(key) and shared.values.get(key) != value)
-        return {"version": shared.version, "superseded": list(islice(lost, MAX_LISTED))}
+        return {**answer, "version": shared.version, "superseded": list(islice(lost, MAX_LISTED)), "nodes": nodes}
 
-    def _poll(self, timeout_s: float) -> Deferred[Answer]:
+    def _poll(self, timeout_s: float) -> Deferred[replies.Confirmations]:
         now = self._clock()
         peers = [peer for peer in self._node.inspect.peers(now) if peer.is_ours is not False]
         return self._confirmations.collect(peers if self.manager.is_enabled else [], timeout_s, now).map(self._nodes)
 
-    def _nodes(self, results: list[PeerResult]) -> Answer:
+    def _nodes(self, results: list[PeerResult]) -> replies.Confirmations:
         confirmed = [_node_row(self._node.config.name, self._node.inspect.address, self.manager.note())]
-        unconfirmed = []
+        unconfirmed: list[replies.UnconfirmedNode] = []
         for result in sorted(results, key=lambda each: (each.peer.name, each.peer.address)):
             row = _node_row(result.peer.name, result.peer.address, result.note)
             if result.state == CONFIRMED:
                 confirmed.append(row)
             else:
-                unconfirmed.append(row | {"why": result.state})
-        return {"nodes": {"confirmed": confirmed, "unconfirmed": unconfirmed}}
+                unconfirmed.append({**row, "why": result.state})
+        return {"confirmed": confirmed, "unconfirmed": unconfirmed}
 
     # --- the whole configuration ----------------------------------------------------------------
 
-    def apply(self, arguments: Arguments) -> Deferred[Answer]:
+    def apply(self, arguments: Arguments) -> Deferred[replies.ConfigApplied]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
         prune, kept = arguments["prune"], set[str]()
         refusal = "" if prune else "contains no DHCP settings; to remove everything, apply it with --prune"
@@ -203,14 +205,14 @@ class ConfigCommands:
             kept.update(key for key in current.keys() - changes.keys() if not key.startswith(ORDER))
             return changes
 
-        return self._change_by(upload, make, arguments).map(lambda answer: answer | {"kept": len(kept)})
+        return self._change_by(upload, make, arguments).map(lambda answer: {**answer, "kept": len(kept)})
 
     def _may_replace(self, shared: RecordMap, prune: bool, values: Values) -> bool:
         result = {**self.manager.consistent_values(shared), **edits.replace_all(shared.values, values, prune=prune)}
         result = dict(edit_rules.with_suffixes(self._node, result))
         return self.manager.accepts({key: value for key, value in result.items() if value is not None})
 
-    def merge(self, arguments: Arguments) -> Deferred[Answer]:
+    def merge(self, arguments: Arguments) -> Deferred[replies.ConfigApplied]:
         """Add the DHCP policy of a TOML file to the shared configuration, and remove nothing."""
         upload = Upload(arguments, "contains no DHCP settings")
 
@@ -221,13 +223,13 @@ class ConfigCommands:
 
     def _change_by(
         self, upload: Upload, make: Callable[[RecordMap], Changes], arguments: Arguments
-    ) -> Deferred[Answer]:
+    ) -> Deferred[replies.ConfigApplied]:
         changed = self.change(
             make, arguments, CONFIRM_BULK_S, upload.is_inactive, counts_clients=True, is_document=True
         )
         return changed.map_error(upload.with_line).map(upload.with_ignored)
 
-    def remove(self, arguments: Arguments) -> Deferred[Answer]:
+    def remove(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Remove subnets and classes, each named as in "subnet 10.0.5.0/24" or "class phones"."""
         subjects, local = arguments.get("keys"), self.manager.effective.local
         if not isinstance(subjects, list) or not 0 < len(subjects) <= MAX_LISTED:
@@ -252,25 +254,28 @@ class ConfigCommands:
 
         return self.change(make, arguments, CONFIRM_BULK_S, counts_clients=True).map_error(with_cure)
 
-    def set_values(self, arguments: Arguments) -> Deferred[Answer]:
+    def set_values(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Change global settings or options by name; null restores the default."""
         values = arguments.get("values")
         if not isinstance(values, dict):
             raise RequestError('"values" must be an object such as {"dns-servers": "10.0.0.53"}')
 
-        def with_overrides(answer: Answer) -> Answer:
+        def with_overrides(answer: replies.Change) -> replies.Change:
             found = overrides_of(self.manager.effective.settings, edits.set_values(values))
-            return answer | {"overrides": [each._asdict() for each in islice(found, MAX_LISTED)]}
+            return {
+                **answer,
+                "overrides": [{"key": x.key, "where": x.where, "value": x.value} for x in islice(found, MAX_LISTED)],
+            }
 
         changed = self.change(lambda shared: edits.set_values(values), arguments, counts_clients=True)
         return changed.chain(lambda answer: self.manager.runtime.background(partial(with_overrides, answer)))
 
-    def log(self, arguments: Arguments) -> Deferred[Answer]:
+    def log(self, arguments: Arguments) -> Deferred[replies.ChangeLog]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
         shared, limit = self.manager.shared, MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
         version = arguments.get("version")
 
-        def work() -> Answer:
+        def work() -> replies.ChangeLog:
             found = [each for each in change_log.changes_of(shared) if version in (None, each.record.version)]
             if version is not None and not found:
                 raise RequestError(f"version {version} is not in the change log; see: ddhcpctl config log", "not-found")
@@ -278,7 +283,7 @@ class ConfigCommands:
 
         return self.manager.readers.run(work)
 
-    def restore(self, arguments: Arguments) -> Deferred[Answer]:
+    def restore(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Return the shared configuration to its state just after a recorded change."""
         version = arguments["version"]
 
@@ -291,11 +296,11 @@ class ConfigCommands:
             make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True, is_document=True
         )
 
-    def rollback(self, arguments: Arguments) -> Deferred[Answer]:
+    def rollback(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Undo the most recent configuration change."""
         return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True, is_document=True)
 
-    def resolve(self, arguments: Arguments) -> Deferred[Answer]:
+    def resolve(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Clear the shared configuration's edit conflicts, or those of ``keys``, keeping the values in force."""
         keys = arguments.get("keys")
         if not isinstance(keys, list | None):
@@ -306,11 +311,11 @@ class ConfigCommands:
 
         return self.change(make, arguments)
 
-    def show(self, arguments: Arguments) -> Deferred[Answer]:
+    def show(self, arguments: Arguments) -> Deferred[replies.Config]:
         """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
         current, is_effective = self.manager.effective, arguments["effective"]
 
-        def work() -> Answer:
+        def work() -> replies.Config:
             shared = current.shared
             values = document.values_of(current.settings) if is_effective else self.manager.consistent_values(shared)
             left_out = {} if is_effective else {key: shared.values[key] for key in shared.values.keys() - values.keys()}
@@ -323,14 +328,14 @@ class ConfigCommands:
 
         return self.manager.readers.run(work)
 
-    def details(self, arguments: Arguments) -> Deferred[Answer]:
+    def details(self, arguments: Arguments) -> Deferred[replies.ConfigStatus]:
         """Report which nodes have the current shared configuration, its entries inactive here, and edit conflicts."""
 
-        def report(nodes: Answer) -> Answer:
+        def report(nodes: replies.Confirmations) -> replies.ConfigStatus:
             inactive, conflicts = sorted(self.manager.inactive().items()), self.manager.shared.conflicts
             return {
                 **config_status(self._node, self.manager),
-                **nodes,
+                "nodes": nodes,
                 "inactive": [{"key": key, "why": why} for key, why in inactive[:MAX_LISTED]],
                 "conflicts": [
                     {"key": winner.key, "winner": _edit_row(winner), "loser": _edit_row(loser)}
@@ -342,14 +347,23 @@ class ConfigCommands:
 
     # --- one subnet -----------------------------------------------------------------------------
 
-    def subnet_settings(self, arguments: Arguments) -> Answer:
+    def subnet_settings(self, arguments: Arguments) -> replies.SubnetSettings:
         """Return a subnet's ranges, routers, DNS servers and lease time, and which are set in the local file."""
         network = dhcp.ANY_NETWORK.parse(arguments["network"])
         current = self.manager.effective
         local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
-        return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}
+        fields = _subnet_fields(_subnet(current.settings, network))
+        return {
+            "network": str(network),
+            "ranges": fields["ranges"],
+            "routers": fields["routers"],
+            "dns_servers": fields["dns_servers"],
+            "lease_time": fields["lease_time"],
+            "relays": fields["relays"],
+            "local": local,
+        }
 
-    def set_subnet(self, arguments: Arguments) -> Deferred[Answer]:
+    def set_subnet(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Change the ranges, routers, DNS servers or lease time of a subnet."""
         network = dhcp.ANY_NETWORK.parse(arguments["network"])
         given = {name: arguments[name] for name in edits.SUBNET_FIELDS if arguments.get(name) is not None}
@@ -376,8 +390,8 @@ def _subnet(settings: Settings, network: IPv4Network | IPv6Network) -> Mapping[s
     return next((each.values for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_NETWORK) == network), {})
 
 
-def _subnet_fields(values: Mapping[str, Any]) -> Answer:
-    fields: Answer = {}
+def _subnet_fields(values: Mapping[str, Any]) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
     for field, (name, code) in edits.SUBNET_FIELDS.items():
         value = values.get(name or "", ())
         if code and (option := values.get(dhcp.OWN_OPTIONS.name, {}).get(code)):
@@ -439,44 +453,44 @@ def _as_request_error(error: Exception) -> Exception:
     return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
 
 
-def _describe(edit: Edit) -> tuple[Difference, Answer, bool]:
+def _describe(edit: Edit) -> tuple[Difference, replies.Difference, bool]:
     """Return what an edit has changed, the reply's fields about that, and whether it adds ranges. Runs in a thread."""
     changed = change_log.difference_of(edit.before, edit.changes)
-    return changed, _difference(changed), _adds_ranges(changed)
+    return changed, _difference(changed, edit.before.version), _adds_ranges(changed)
 
 
-def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
+def _difference(difference: Difference, version: int, limit: int = MAX_LISTED) -> replies.Difference:
     keys = sorted(difference, key=lambda key: (key.startswith((*HOST_KEYS, entries.DENY, LABEL)), key))
     added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
     return {
+        "version": version,
         "changes": [_difference_row(key, *difference[key]) for key in keys[:limit]],
         "changes_left_out": max(0, len(keys) - limit),
         "counts": {"added": added, "changed": len(keys) - added - removed, "removed": removed},
     }
 
 
-def _difference_row(key: str, before: str | None, after: str | None) -> Answer:
+def _difference_row(key: str, before: str | None, after: str | None) -> replies.ChangedEntry:
     from .forms.difference import changed_fields  # lazy, for less memory
 
     show = labels.display if key.startswith(LABEL) else entries.display
     return {"key": key, "before": show(before), "after": show(after), "fields": changed_fields(key, before, after)}
 
 
-def _change_row(change: Change, limit: int) -> Answer:
+def _change_row(change: Change, limit: int) -> replies.LoggedChange:
     record = change.record
     return {
-        "version": record.version,
         "at": record.edited_at,
         "by": change.origin.by or None,
         "node": record.author_name or record.author,
         "command": change.origin.command or None,
-        **_difference(change.difference, limit),
+        **_difference(change.difference, record.version, limit),
     }
 
 
-def _node_row(name: str, address: NodeIdentity, note: str) -> Answer:
+def _node_row(name: str, address: NodeIdentity, note: str) -> replies.ConfirmedNode:
     return {"name": name or None, "address": address_text(address), "note": note or None}
 
 
-def _edit_row(record: Record) -> Answer:
+def _edit_row(record: Record) -> replies.Edit:
     return {"node": record.author_name or record.author, "at": record.edited_at, "value": entries.display(record.value)}

@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ...control_protocol.ipv6_subjects import read_duid
 from ...core import Node, dotted
@@ -20,12 +20,15 @@ from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
 from ..runtime.deferred import Deferred, both, settled
 from ..runtime.one_at_a_time import OneAtATime
-from .arguments import Answer, Arguments, RequestError
+from .arguments import Arguments, RequestError
 from .families import prefix_argument
 from .history_backfill import HistoryBackfill
 from .history_periods import Period, combined
 from .history_recorder import HistoryRecorder
 from .rows import ETHERNET_SIZE, address_text, binding_fields, hostname_text, mac_text, parse_mac
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
 _OFF: Final = (
@@ -72,13 +75,13 @@ class History:
             return settled([])
         return self._background(partial(read_periods, self._path, query, skip, limit))
 
-    def answer(self, arguments: Arguments) -> Deferred[Answer]:
+    def answer(self, arguments: Arguments) -> Deferred[replies.History]:
         """Combine the lease history of all nodes for an address, prefix or client. Raises :class:`RequestError`."""
         query = _query(arguments)
         if not self._recorder.retention_s and not self._cluster.shares_history:
             raise RequestError(_OFF, "conflict")
 
-        def merge(found: tuple[list[HistoryRow], Histories]) -> Deferred[Answer]:
+        def merge(found: tuple[list[HistoryRow], Histories]) -> Deferred[replies.History]:
             own, (reported, silent) = found
             if query.is_of_ipv6:  # version 0.3 ignores such a query, and has nothing to add
                 silent = set(filter(self._node.inspect.slots.is_used_by, silent))
@@ -107,13 +110,13 @@ class History:
             result = both(result, has_ended).map(partial(close, position))
         return result
 
-    def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> Answer:
+    def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> replies.History:
         found = [each for each in periods if query.matches(each.row)][:MAX_ROWS]
         return {
             "history": [_row(each) for each in found if each.row.address < FIRST_SLOT],
-            "history6": [_row(each) for each in found if each.row.address >= FIRST_SLOT],
+            "history6": [_row6(each) for each in found if each.row.address >= FIRST_SLOT],
             "kept_s": self._recorder.retention_s,
-            "silent": [self._name(node) for node in sorted(silent)],
+            "silent": [str(self._name(node)) for node in sorted(silent)],
         }
 
     def _name(self, node: NodeIdentity) -> str | None:
@@ -150,13 +153,24 @@ def _port_text(value: bytes) -> str | None:
     return (value.decode() if value.isascii() and value.decode().isprintable() else value.hex(":")) or None
 
 
-def _row(period: Period) -> Answer:
+def _row(period: Period) -> replies.Past:
+    return {"address": dotted(period.row.address), "mac": mac_text(period.row.mac), **_period_fields(period)}
+
+
+def _row6(period: Period) -> replies.Past6:
+    held = binding_fields(read_holder(period.row.mac))  # its IAID is not recorded
+    return {
+        "address": held["address"],
+        "type": held["type"],
+        "duid": held["duid"],
+        "mac": held["mac"],
+        **_period_fields(period),
+    }
+
+
+def _period_fields(period: Period) -> replies.Period:
     row = period.row
-    fields: Answer = {"address": dotted(row.address), "mac": mac_text(row.mac)}
-    if row.address >= FIRST_SLOT:
-        fields = dict(binding_fields(read_holder(row.mac)))
-        del fields["iaid"]  # not recorded
-    return fields | {
+    return {
         "hostname": hostname_text(row.hostname),
         "circuit_id": _port_text(row.circuit_id),
         "remote_id": _port_text(row.remote_id),

@@ -26,7 +26,7 @@ from ..shared_config.entries import DENY, RESERVATION, reserved_address
 from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
-from .arguments import Answer, RequestError
+from .arguments import RequestError
 from .edit_rules import as_reserved
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 from .waits import why_reserved_is_withheld
@@ -69,12 +69,12 @@ class ReservationList:
         hosts = self._node.config.policy.hosts.by_identifier
         return [*hosts.get(CLIENT_ID + client_id, ()), *hosts.get(DUID + duid, ())]
 
-    def row(self, host: Reservation) -> Answer:
+    def row(self, host: Reservation) -> replies.Host:
         """Convert a reservation in force to an API row."""
         mac = next(iter(host.hardware_addresses), b"")
         label = _label(host) or self._label_apart(mac)
         subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
-        return reservation_row(host) | {"label": label, "subnets": subnets}
+        return reservation_row(host, label, subnets)
 
     def _subnets(self, address: int | None, only: Iterable[object]) -> list[str]:
         network = None if address is None else self._node.subnets.network_at(Address(address))
@@ -110,7 +110,7 @@ class ReservationList:
             row["label"] = own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
         return page
 
-    def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[Answer]:
+    def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[replies.SharedHost]:
         """Return a page of the shared reservations that have a MAC address."""
         manager = self._manager
         inactive = {key.removeprefix(IPV6): why for key, why in manager.inactive().items()}
@@ -138,7 +138,7 @@ class ReservationList:
             for key, fields in hosts
         ]
 
-    def denied(self, skip: int, limit: int) -> list[Answer]:
+    def denied(self, skip: int, limit: int) -> list[replies.DeniedDevice]:
         """Return a page of the list of denied MAC addresses."""
         macs, values = sorted(self._node.config.policy.denied)[skip : skip + limit], self._manager.shared.values
         return [

@@ -160,14 +160,21 @@ def _ago(at: float | None, now: float) -> int | None:
     return None if at is None else max(0, int(now - at))
 
 
-def host_fields(values: Mapping[str, Any]) -> dict[str, object]:
+def host_fields(values: Mapping[str, Any]) -> replies.HostSettings:
     """Convert the parsed table of a reservation to the :data:`HOST_FIELDS` of an API row."""
-    given = {name: values.get(setting.name) for name, setting in HOST_FIELDS.items()}
-    empty: dict[str, object] = {"classes": [], "options": {}}
-    return {name: to_toml_value(value) if value else empty.get(name) for name, value in given.items()}
+    given: dict[str, Any] = {
+        name: to_toml_value(value) for name, setting in HOST_FIELDS.items() if (value := values.get(setting.name))
+    }
+    return {
+        "boot_file": given.get("boot_file"),
+        "next_server": given.get("next_server"),
+        "server_name": given.get("server_name"),
+        "classes": given.get("classes", []),
+        "options": given.get("options", {}),
+    }
 
 
-def reservation_row(reservation: Reservation) -> dict[str, object]:
+def reservation_row(reservation: Reservation, label: str | None, subnets: list[str]) -> replies.Host:
     """Convert a host reservation to an API row."""
     profile = reservation.profile
     values = {
@@ -191,6 +198,8 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
         "circuit_ids": [each.hex(":") for each in reservation.circuit_ids],
         "called": [hostname_text(each) or "" for each in reservation.hostnames],
         **host_fields(values),
+        "label": label,
+        "subnets": subnets,
     }
 
 

@@ -97,7 +97,7 @@ class Judgement:
             causes = [*causes[: MAX_NAMED - 1], "If one server is enough, list the subnet in `single-server-subnets`."]
         return " ".join(causes[:MAX_NAMED]) or "Add a server with `ddhcp join`."
 
-    def as_json(self, now: float) -> dict[str, object]:
+    def as_json(self, now: float) -> replies.SubnetRedundancy:
         """Return the subnet's "redundancy" object in the API's format."""
         return {
             "state": self.state,
@@ -321,6 +321,6 @@ def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]
         by_cause.setdefault(each.text, []).append(each.subnet.network)
     groups = list(by_cause.items())
     for text, networks in groups[:MAX_NAMED]:
-        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks)
+        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks)
     if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
         yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from ...core import Node
 from ...core.inspection.room import Room
@@ -13,6 +14,9 @@ from ...settings.failover import LEAD_TIME
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .rows import address_text
 from .waits import ended_wait_text
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
 
@@ -26,7 +30,7 @@ _RELAY_ADVICE = {
 }
 
 
-def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
+def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet]:
     """Return one API row per subnet, with its ranges, utilisation, options and servers."""
     return [
         {
@@ -44,6 +48,7 @@ def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
             "interfaces": view.interfaces,
             "relays": [str(relay).removesuffix("/32") for relay in view.relays],
             "servers": [node_name(node, address) for address in view.servers],
+            "redundancy": redundancy[str(view.usage.network)],
         }
         for view in node.subnets.views(now)
     ]
@@ -81,10 +86,11 @@ def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool
             f"{cure_for(node, full, redundancy)}.",
             is_failing=len(full) == len(rooms),
             subjects=networks_of(node, full),
+            subnets=networks_of(node, full),
         )
     if short := [each for each in rooms if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
         text = f"Few {several} are free in {_listed(node, short)}. {cure_for(node, short, redundancy)}."
-        yield finding("pool-nearly-full", text, subjects=networks_of(node, short))
+        yield finding("pool-nearly-full", text, subjects=networks_of(node, short), subnets=networks_of(node, short))
 
 
 def _listed(node: Node, rooms: Sequence[Room]) -> str:
@@ -110,7 +116,11 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
         subnet = f"the [[subnet]] {network}" if is_configured else "a [[subnet]] for its clients"
         advice = _RELAY_ADVICE[reason].format(relay=relay, link=link, subnet=subnet)
-        yield finding("relay-dropped", f"Messages from relay {relay} on {link} are dropped: {advice}.")
+        yield finding(
+            "relay-dropped",
+            f"Messages from relay {relay} on {link} are dropped: {advice}.",
+            subnets=[str(network)] if is_configured else [],
+        )
 
 
 def disagreements(node: Node, lead_times: Mapping[NodeIdentity, int], now: float) -> Iterator[Problem]:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from typing import TYPE_CHECKING, cast
 
 from ...console.errors import SettingsError
 from ..shared_config import document
 from ..shared_config.records import IPV6, Values
 from .arguments import Answer, Arguments, RequestError
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 
 class Upload:
@@ -48,6 +52,7 @@ class Upload:
             error.problems = [{"line": line, "message": str(error)}]
         return error
 
-    def with_ignored(self, answer: Answer) -> Answer:
+    def with_ignored(self, answer: replies.Change) -> replies.ConfigApplied:
         """Add the document's settings that cannot be shared to the command's answer."""
-        return answer | {"ignored": self._parsed and self._parsed.ignored}
+        applied = cast("replies.ConfigApplied", answer)  # which only adds optional keys
+        return {**applied, "ignored": list(self._parsed.ignored) if self._parsed else []}

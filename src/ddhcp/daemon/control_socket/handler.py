@@ -24,6 +24,7 @@ from ..shared_config.manager import ConfigManager
 from . import classic_output
 
 if TYPE_CHECKING:
+    from ...control_protocol import replies
     from ..names.service import NameService
 
 
@@ -48,8 +49,8 @@ class ControlHandler:
         counters: MutableMapping[str, int],
         statistics: Callable[[], dict[str, int]],
         stop: Callable[[str, float], None],
-        reload: Callable[[bool], Deferred[dict[str, object]]],
-        history: Callable[[Arguments], Deferred[Answer]],
+        reload: Callable[[bool], Deferred[replies.Reloaded]],
+        history: Callable[[Arguments], Deferred[replies.History]],
         config: ConfigManager,
         is_broken: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -148,7 +149,7 @@ class ControlHandler:
         """Send pending lease updates to the peers, then stop the daemon."""
         self._stop("drain", boot_time())
 
-    def reload(self, *, dry_run: bool = False) -> Deferred[dict[str, object]]:
+    def reload(self, *, dry_run: bool = False) -> Deferred[replies.Reloaded]:
         """Reload the configuration and report which changes took effect."""
         return self._reload(dry_run)
 

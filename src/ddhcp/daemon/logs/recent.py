@@ -9,6 +9,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 MAX_EVENTS = 2048  # a reader that falls further behind gets the number of missed events
 MAX_TEXT = 256  # characters of one value; no host name or reason is longer
@@ -27,12 +31,15 @@ class BufferedEvent:
     name: str
     fields: dict[str, JsonValue]
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> replies.Event:
         """Return the log event in the API's format."""
-        return {"seq": self.number, "time": round(self.at, 3), "level": self.level, "event": self.name, **self._named()}
-
-    def _named(self) -> dict[str, object]:
-        return {"fields": self.fields}
+        return {
+            "seq": self.number,
+            "time": round(self.at, 3),
+            "level": self.level,
+            "event": self.name,
+            "fields": self.fields,
+        }
 
 
 class RecentEvents:

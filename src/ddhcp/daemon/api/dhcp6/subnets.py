@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from ....core import Node
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _ADDRESS_SIZE = 16
 
 
-def subnet6_rows(node: Node, now: float) -> list[dict[str, object]]:
+def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet6]:
     """Return one API row per IPv6 subnet, with its prefix pools."""
     return [
         {
@@ -35,6 +35,7 @@ def subnet6_rows(node: Node, now: float) -> list[dict[str, object]]:
             "interfaces": view.interfaces,
             "relays": list(map(str, view.subnet.relays)),
             "servers": [node_name(node, address) for address in view.servers],
+            "redundancy": redundancy[str(view.subnet.network)],
         }
         for view in node.subnets.ipv6.views(now)
     ]
@@ -44,7 +45,7 @@ def _addresses(value: bytes) -> list[str]:
     return [address_text(int.from_bytes(value[at : at + _ADDRESS_SIZE])) for at in range(0, len(value), _ADDRESS_SIZE)]
 
 
-def option_rows(node: Node, now: float) -> list[dict[str, object]]:
+def option_rows(node: Node, now: float) -> list[replies.NetworkOptions6]:
     """Return the DHCPv6 options of each subnet, before classes and reservations apply."""
     return [
         {

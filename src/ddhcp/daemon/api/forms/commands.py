@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ....control_protocol.ipv6_subjects import read_duid
 from ....core import Node
@@ -13,16 +13,19 @@ from ....settings.value_types import BadValue
 from ...runtime.deferred import Deferred
 from ...shared_config import document, entries, labels
 from ...shared_config.records import IPV6, Changes, RecordMap, Values
-from ..arguments import Answer, Arguments, RequestError
+from ..arguments import Arguments, RequestError
 from ..config_commands import ConfigCommands
 from . import edits
 from .fields import GLOBAL
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 MAX_LISTED: Final = dhcp.MAX_CLASSES  # entries in one reply
 _NAMING: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.HOST_HOSTNAME, dhcp.NAME)
 
 
-def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
+def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.Entries]:
     """List the entries of one ``form`` as text.
 
     ``about`` selects a subnet or class, or the reservations of an address, a name, or a device: its MAC address,
@@ -33,14 +36,14 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
     if form == dhcp.SUBNET.name:
         about = _follower_of(config.manager.runtime.node, about) or about
 
-    def work() -> Answer:
+    def work() -> replies.Entries:
         shared, local = current.shared.values, _own_values(current.local, form)
         keys = list(dict.fromkeys([*_keys(local, form, about), *_keys(shared, form, about)]))
-        rows = [
+        rows: list[replies.Entry] = [
             {
                 "key": key,
-                "values": edits.texts_of(form, edits.fields_of(shared, key)),
-                "local": edits.texts_of(form, edits.fields_of(local, key)),
+                "values": dict(edits.texts_of(form, edits.fields_of(shared, key))),
+                "local": dict(edits.texts_of(form, edits.fields_of(local, key))),
                 "why_not": inactive.get(key) or inactive.get(IPV6 + key),
             }
             for key in keys[:MAX_LISTED]
@@ -50,7 +53,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[Answe
     return config.manager.readers.run(work)
 
 
-def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[Answer]:
+def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.Change]:
     """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
     form, key, texts = arguments["form"], arguments["key"], arguments.get("values", {})
     position, is_removal = arguments.get("position"), arguments["remove"]
