@@ -56,7 +56,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
             _remove(options.root)
         else:
             install(options.root)
-        print(f"The unit ddhcp@, man pages and completions are {'removed' if options.remove else 'installed'}.")
+        done = "removed" if options.remove else "installed"
+        if any(target.is_relative_to(_SHARE / "man") for _, target in _files()):
+            print(f"The unit ddhcp@, man pages and completions are {done}.")
+        else:
+            print(f"The unit ddhcp@ is {done}. This build has no man pages or completions.")
     except (InstallError, OSError) as error:
         print(f"ddhcp-install: {error}", file=sys.stderr)
         return 2
