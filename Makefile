@@ -67,7 +67,8 @@ build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.
 	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock \
 		--dest build/wheels
 	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements/dev.lock >build/versions.txt
-	@$(BIN)/pip download --quiet --disable-pip-version-check --constraint build/versions.txt apprise --dest build/wheels
+	@$(BIN)/pip download --quiet --disable-pip-version-check --constraint build/versions.txt apprise cryptography \
+		--dest build/wheels
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.
