@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -17,6 +18,8 @@ from ddhcp.testbed.mesh import Mesh
 PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules
+os.environ["TZ"] = "NST3:30"  # in UTC, local time in place of UTC would go unnoticed
+time.tzset()
 # Every worker imports all the tests that it collects, which takes longer than most tests in namespaces.
 WITHOUT_NAMESPACES = {
     Path(__file__).parent / name
@@ -28,6 +31,9 @@ WITHOUT_NAMESPACES = {
 
 gc.set_threshold(20_000, 10, 10)  # with the default, collections take almost a tenth of the time
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
+hypothesis.settings.register_profile(  # for tools/mutate.py, which needs no shrunk example
+    "mutation", deadline=None, derandomize=True, max_examples=20, phases=("explicit", "generate")
+)
 hypothesis.settings.load_profile("busy-machine")
 
 

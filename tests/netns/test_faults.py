@@ -12,7 +12,7 @@ import select
 import signal
 import time
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -306,7 +306,7 @@ def test_wall_clock_steps_do_not_change_lease_expiry(make_mesh: Callable[[int], 
     before = population.serve(clients)
     clock.step_to(DAY_S)
     assert population.renew(clients) == before
-    assert str(datetime.fromtimestamp(time.time() + DAY_S, UTC).date()) in node.read_log(), "the clock stepped"
+    assert str(datetime.fromtimestamp(time.time() + DAY_S).date()) in node.read_log(), "the clock stepped"
     clock.step_to(-DAY_S)
     assert population.renew(clients) == before
     node.stop(signal.SIGKILL)
