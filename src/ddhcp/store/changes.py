@@ -41,17 +41,10 @@ from ..core.records import (
 )
 from .contents import UNMERGED, shifted
 from .history import write_history
+from .lease_rows import ROWS_PER_STATEMENT, insert_leases
 from .pool_change import BlockKeys
 
-ROWS_PER_STATEMENT: Final = 64  # per statement; limited by the prepared statement cache
-_LEASE_PLACEHOLDERS: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
-_EMPTY: Final = bytearray()
-_INSERTS: Final = [  # by the number of rows
-    "insert or replace into lease values " + ",".join([_LEASE_PLACEHOLDERS] * rows)
-    for rows in range(ROWS_PER_STATEMENT + 1)
-]
-
-_LEASE_VALUES: Final = 19  # per row, in the order of StoredLease's arguments
+_LEASE_VALUES: Final = len(fields(StoredLease))
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 # Unlike dataclasses.astuple, these do not copy the values.
 _peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
@@ -73,10 +66,11 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
     for effect in effects:
         if isinstance(effect, SaveLease):
             row = effect.lease
+            # StoredLease's arguments, spelt out for the compiled event loop. ``ipv6`` follows from ``relay_info``.
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
+                row.relay_info, row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -115,7 +109,9 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
 def unpack(data: bytes) -> list[StoreEffect]:
     """Deserialize a batch of lease store changes; saved leases come first."""
     leases, others = marshal.loads(data)
-    effects: list[StoreEffect] = [SaveLease(_lease_at(leases, at)) for at in range(0, len(leases), _LEASE_VALUES)]
+    effects: list[StoreEffect] = [
+        SaveLease(StoredLease(*leases[at : at + _LEASE_VALUES])) for at in range(0, len(leases), _LEASE_VALUES)
+    ]
     for tag, *values in others:
         if tag == "block":
             effects.append(SaveBlock(StoredBlock(*values)))
@@ -138,16 +134,6 @@ def unpack(data: bytes) -> list[StoreEffect]:
             table, key = values
             effects.append(_DELETIONS[table](key))
     return effects
-
-
-def _lease_at(row: list[Any], at: int) -> StoredLease:
-    # Spelt out, because compiled code calls a constructor directly only if it can count the arguments.
-    return StoredLease(
-        row[at], row[at + 1], row[at + 2], row[at + 3], row[at + 4], row[at + 5], row[at + 6], row[at + 7],
-        row[at + 8], row[at + 9], row[at + 10], row[at + 11], row[at + 12], row[at + 13], row[at + 14], row[at + 15],
-        row[at + 16], None,
-        row[at + 17], row[at + 18],
-    )  # fmt: skip
 
 
 class Changes:
@@ -245,21 +231,3 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
 
 def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:
     db.execute(f"insert or replace into {table} values ({','.join('?' * len(values))})", values)
-
-
-def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
-    """Insert or replace up to ``ROWS_PER_STATEMENT`` leases with one SQL statement."""
-    values: list[object] = []
-    for row in rows:
-        held_until = row.held_until + to_wall if row.granted_s else 0.0
-        if row.released_at is not None:  # a kept row covers no renewal, so the column is free for this instant
-            held_until = row.released_at + to_wall
-        # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
-        values += (
-            row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,
-            bytearray(row.hostname) if row.hostname else _EMPTY, row.granted_s, held_until, row.generation,
-            bytearray(row.allocator) if row.allocator else _EMPTY, row.term_s, 1 if row.is_pending else 0,
-            1 if row.has_agreed else 0, bytearray(row.relay_info) if row.relay_info else _EMPTY, row.fqdn_flags,
-            row.stamp, bytearray(row.peer_stamps) if row.peer_stamps else _EMPTY,
-        )  # fmt: skip
-    db.execute(_INSERTS[len(rows)], values)

@@ -20,8 +20,9 @@ from ..console.errors import StartError
 from ..core.effects import StoreEffect
 from ..core.pool import Pool
 from ..system.clock import boot_id, boot_time, wall_minus_boot
-from .changes import Changes, insert_leases
+from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
+from .lease_rows import insert_leases
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
 from .schema import APPLICATION_ID, MIGRATIONS, WIDE_SLOTS_SINCE
 from .wide_slots import widen_slots

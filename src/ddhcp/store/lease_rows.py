@@ -1,4 +1,4 @@
-"""Read and validate lease rows. Compiled, because startup waits for it."""
+"""Write, read and validate the rows of the lease table. Compiled, because ACKs and the start wait for it."""
 
 from __future__ import annotations
 
@@ -8,13 +8,37 @@ from typing import Any, Final
 from ..core.records import StoredLease
 from ..primitives.identifiers import MAX_SLOT
 
+# In the order in which ``insert_leases`` gives the values, and ``_parse_row`` takes them.
+COLUMNS: Final = (
+    "address",
+    "identity",
+    "chaddr",
+    "state",
+    "expires_at",
+    "hostname",
+    "granted_s",
+    "held_until",
+    "generation",
+    "allocator",
+    "term_s",
+    "is_pending",
+    "has_agreed",
+    "relay_info",
+    "fqdn_flags",
+    "stamp",
+    "peer_stamps",
+)
+ROWS_PER_STATEMENT: Final = 64  # limited by the prepared statement cache
+_PLACEHOLDERS: Final = f"({', '.join('?' * len(COLUMNS))})"
+_INSERTS: Final = [  # by the number of rows
+    f"insert or replace into lease ({', '.join(COLUMNS)}) values {','.join([_PLACEHOLDERS] * rows)}"
+    for rows in range(ROWS_PER_STATEMENT + 1)
+]
 # Rows are validated here, since doing it in SQL would double the load time. The common state "leased" is selected as 0,
 # which is cheaper to construct than a string.
-_LEASES = """
-select address, identity, chaddr, iif(state = 'leased', 0, state), expires_at, hostname, granted_s, held_until,
-    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags, stamp, peer_stamps
-from lease
-"""
+_SELECTED: Final = ["iif(state = 'leased', 0, state)" if name == "state" else name for name in COLUMNS]
+_SELECT: Final = f"select {', '.join(_SELECTED)} from lease"
+_EMPTY: Final = bytearray()
 _STATES: Final = {name.encode(): name for name in ("kept", "released", "expired", "declined", "free")}
 _LEASED: Final = "leased"
 _MAX_UINT32: Final = 0xFFFFFFFF
@@ -26,13 +50,43 @@ _MAX_TIMESTAMP: Final = 1e11
 _ROWS_READ_AT_ONCE = 1000
 
 
+def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
+    """Insert or replace up to ``ROWS_PER_STATEMENT`` leases with one SQL statement."""
+    values: list[object] = []
+    for row in rows:
+        held_until = row.held_until + to_wall if row.granted_s else 0.0
+        if row.released_at is not None:  # a kept row covers no renewal, so the column is free for this instant
+            held_until = row.released_at + to_wall
+        # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
+        values += (
+            row.address,
+            bytearray(row.identity),
+            bytearray(row.chaddr),
+            row.state,
+            row.expires_at + to_wall,
+            bytearray(row.hostname) if row.hostname else _EMPTY,
+            row.granted_s,
+            held_until,
+            row.generation,
+            bytearray(row.allocator) if row.allocator else _EMPTY,
+            row.term_s,
+            1 if row.is_pending else 0,
+            1 if row.has_agreed else 0,
+            bytearray(row.relay_info) if row.relay_info else _EMPTY,
+            row.fqdn_flags,
+            row.stamp,
+            bytearray(row.peer_stamps) if row.peer_stamps else _EMPTY,
+        )
+    db.execute(_INSERTS[len(rows)], values)
+
+
 def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
     """Return the valid leases, adding ``to_boot`` to their timestamps."""
     found: list[StoredLease] = []
     interned: dict[Any, Any] = {}  # interns values that many leases share
     db.text_factory = bytearray  # distinguishes text from blobs without decoding it
     try:
-        cursor = db.execute(_LEASES)
+        cursor = db.execute(_SELECT)
         while rows := cursor.fetchmany(_ROWS_READ_AT_ONCE):
             for row in rows:
                 lease = _parse_row(row, to_boot, interned)
@@ -45,8 +99,25 @@ def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
 
 def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -> StoredLease | None:
     """Return the lease in a row, or None if the row is invalid: SQLite stores any type in any column."""
-    address, identity, chaddr, state, expires_at, hostname, granted_s, held_until = row[:8]
-    generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags, stamp, peer_stamps = row[8:]
+    (
+        address,
+        identity,
+        chaddr,
+        state,
+        expires_at,
+        hostname,
+        granted_s,
+        held_until,
+        generation,
+        allocator,
+        term_s,
+        is_pending,
+        has_agreed,
+        relay_info,
+        fqdn_flags,
+        stamp,
+        peer_stamps,
+    ) = row
     if isinstance(state, int):
         name: str | None = _LEASED
     else:
@@ -84,9 +155,19 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         or not 0 <= address <= MAX_SLOT  # a rowid is always an integer
     ):
         return None
-    return StoredLease(
-        address, identity, chaddr, name, expires_at + to_boot, hostname, interned.setdefault(granted_s, granted_s),
-        held_until + to_boot if granted_s else 0.0, 0, generation, interned.setdefault(allocator, allocator),
-        interned.setdefault(term_s, term_s), is_pending != 0, has_agreed != 0, relay_info, fqdn_flags,
-        held_until + to_boot if held_until and not granted_s and name == "kept" else None, None, stamp, peer_stamps,
-    )  # fmt: skip
+    # Assignments name the other fields, and take less time than keyword arguments.
+    lease = StoredLease(address, identity, chaddr, name, expires_at + to_boot, hostname, relay_info=relay_info)
+    if granted_s:
+        lease.granted_s = interned.setdefault(granted_s, granted_s)
+        lease.held_until = held_until + to_boot
+    elif held_until and name == "kept":
+        lease.released_at = held_until + to_boot
+    lease.generation = generation
+    lease.allocator = interned.setdefault(allocator, allocator)
+    lease.term_s = interned.setdefault(term_s, term_s)
+    lease.is_pending = is_pending != 0
+    lease.has_agreed = has_agreed != 0
+    lease.fqdn_flags = fqdn_flags
+    lease.stamp = stamp
+    lease.peer_stamps = peer_stamps
+    return lease

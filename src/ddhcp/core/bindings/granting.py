@@ -70,9 +70,10 @@ class Granting(Component):
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
         elif self._is_shared(address):
-            lease.held_until = 0.0  # the REQUEST needs a stamp, although some clients' looks like a renewal
+            lease.mark_unsaved()  # the REQUEST needs a stamp, although some clients' looks like a renewal
         if name and name != lease.hostname:
-            lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
+            lease.hostname = name
+            lease.mark_unsaved()
 
     def lend(self, address: Address, key: bytes, chaddr: bytes, now: float) -> None:
         """Set aside a free address that another node will offer to a client."""
@@ -134,7 +135,8 @@ class Granting(Component):
         lease = self._leases.bind(address, key, client.chaddr, LEASED, expires_at)
         lease.renewed_at = lease.granted_at = now
         if lease.is_pending != length.is_pending:
-            lease.is_pending, lease.held_until = length.is_pending, 0.0  # or a restart would shorten the lease again
+            lease.is_pending = length.is_pending
+            lease.mark_unsaved()  # or a restart would shorten the lease again
         ipv6 = client.ipv6
         if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
             ipv6 = self._leases.plan.binding6(address, key)
@@ -156,7 +158,7 @@ class Granting(Component):
         if has_moved:
             self._publisher.report_location(lease, at, now)
         slack_s = self._context.config.renewal_slack_s
-        is_changed = not lease.held_until or granted_s > lease.granted_s
+        is_changed = lease.is_unsaved() or granted_s > lease.granted_s
         if step:
             self._order.stamp(lease)
             lease.cover(granted_s, slack_s)

@@ -100,7 +100,8 @@ class Restorer(Component):
         if lease.state is LEASED:
             lease.expires_at, lease.granted_s = row.latest_end(now), row.granted_s
             # The first grant after a clean stop must wait for a commit, which records that this process has run.
-            lease.held_until = row.held_until if row.held_until > lease.expires_at else 0.0
+            if row.held_until > lease.expires_at:
+                lease.held_until = row.held_until
             left_s = min(lease.expires_at - now, lease.term_s or math.inf)
             if left_s > self._context.longest_term_s:
                 self._context.cover_lease(left_s, is_dynamic=self._leases.plan.is_dynamic(row.address))

@@ -187,7 +187,8 @@ class FailoverTimes:
         periods = self._longest.of([self.subnet_of(lease.address)])
         has_run_out = any(x.term_s == lease.term_s and x.has_run_out(now) for x in periods)
         if has_run_out and not any(peer.may_lease_longer for peer in self._peers.partners.values()):
-            lease.term_s, lease.held_until = term_s, 0.0
+            lease.term_s = term_s
+            lease.mark_unsaved()
 
     def _allow_for(self, subnet: int, term_s: int, now: float) -> None:
         self._longest.allow_for(subnet, term_s, -math.inf, now)

@@ -101,19 +101,25 @@ class Lease:
     def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""
         if hostname and hostname != self.hostname:
-            self.hostname, self.held_until = hostname, 0.0
+            self.hostname = hostname
+            self.mark_unsaved()
         if relay_info and relay_info != self.relay_info:
-            self.relay_info, self.held_until = relay_info, 0.0
+            self.relay_info = relay_info
+            self.mark_unsaved()
         if ipv6 is not None and ipv6 != self.ipv6:
-            self.ipv6, self.held_until = ipv6, 0.0
+            self.ipv6 = ipv6
+            self.mark_unsaved()
         if 0 <= fqdn_flags != self.fqdn_flags:
-            self.fqdn_flags, self.held_until = fqdn_flags, 0.0
+            self.fqdn_flags = fqdn_flags
+            self.mark_unsaved()
         if term_s > self.term_s:
-            self.term_s, self.held_until = term_s, 0.0
+            self.term_s = term_s
+            self.mark_unsaved()
 
     def stored(self, generation: int = 0, allocator: NodeIdentity = SELF) -> StoredLease:
         """Return this binding as a row of the lease store."""
         is_leased = self.state is LEASED
+        # By position, since every grant comes here: keywords take almost three times as long when interpreted.
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
@@ -121,6 +127,14 @@ class Lease:
             self.ending.released_at if self.state is KEPT and self.ending.is_released_here else None, self.ipv6,
             self.stamp, self.peer_stamps,
         )  # fmt: skip
+
+    def mark_unsaved(self) -> None:
+        """Have the next grant stored and replicated, because the stored row no longer describes this lease."""
+        self.held_until = 0.0
+
+    def is_unsaved(self) -> bool:
+        """Return whether the lease has no row yet, or has changed since :meth:`cover`."""
+        return not self.held_until
 
     def is_covered(self, granted_s: int) -> bool:
         """Return whether the stored row already covers a renewal for ``granted_s`` seconds."""

@@ -362,19 +362,20 @@ class LeaseTable(FreeAddresses):
                 if lease.state not in ASSIGNED or not relation(lease, identity, chaddr).is_same_host:
                     lease.hostname = lease.relay_info = b""  # the same host does not repeat them in a renewal
                 lease.identity, lease.chaddr = identity, chaddr
-                lease.granted_s, lease.held_until = 0, 0.0
+                lease.granted_s = 0
+                lease.mark_unsaved()
                 lease.ipv6, lease.fqdn_flags = None, -1
                 lease.renewed_at = -math.inf
             if not is_taken(lease.state):
                 lease.granted_at, lease.term_s = -math.inf, 0
                 lease.stamp, lease.peer_stamps = 0, b""
             if lease.state is not LEASED:
-                lease.held_until = 0.0  # the stored row covers only renewals of a running lease
+                lease.mark_unsaved()  # the stored row covers only renewals of a running lease
             self._count(lease, lease.state, state)
             lease.state, lease.expires_at = state, expires_at
             lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:
-            lease.held_until = 0.0
+            lease.mark_unsaved()
             lease.hostname = hostname
         clients.bound(lease)
         self._expiries.add(lease)

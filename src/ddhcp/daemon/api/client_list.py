@@ -16,9 +16,9 @@ from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
 from ...core.views import Sighting
 from ...dhcp import keys
-from ...dhcp.constants import CHADDR_SIZE
 from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.lease_details import lease_of
 from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..runtime.deferred import Deferred
@@ -143,32 +143,32 @@ class ClientList:
         if isinstance(client, StoredLease):
             return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
         x, reported_at = client.client, client.at
-        lease = StoredLease(x.address, *self._holder(client), x.state, reported_at + x.left_s)
-        lease.ipv6 = x.binding if self._ipv6 else None
+        lease = self._lease(client)
         seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
 
-    def _holder(self, client: StoredLease | ReportedLease) -> tuple[bytes, bytes]:
-        """Return a client's key and chaddr. A report has only six bytes of the latter, so a replica knows more."""
+    def _lease(self, client: StoredLease | ReportedLease) -> StoredLease:
+        """Return a client's lease. Versions before 0.7 report only six bytes of chaddr, so a replica may know more."""
         if isinstance(client, StoredLease):
-            return client.identity, client.chaddr
+            return client
         told = client.client
-        replica = self._node.inspect.record(told.address)
+        lease = lease_of(told, client.at)
+        replica = None if told.details else self._node.inspect.record(told.address)
         if (
             replica
             and replica.chaddr.startswith(told.mac)
             and told.client_id in (b"", keys.client_id(replica.identity))
         ):
-            return replica.identity, replica.chaddr
-        key = keys.for_client_id(told.client_id) if told.client_id else keys.for_chaddr(told.mac)
-        return key, told.mac.ljust(CHADDR_SIZE, b"\0")
+            lease.identity = replica.identity
+            lease.chaddr = replica.chaddr
+        return lease
 
     def _identifiers(self, client: StoredLease | ReportedLease) -> tuple[bytes, ...]:
-        key, chaddr = self._holder(client)
-        hardware_type, hardware = keys.hardware(key, chaddr)
-        return client_ids.identifiers(keys.client_id(key) or bytes((hardware_type,)) + hardware, hardware)
+        lease = self._lease(client)
+        hardware_type, hardware = keys.hardware(lease.identity, lease.chaddr)
+        return client_ids.identifiers(keys.client_id(lease.identity) or bytes((hardware_type,)) + hardware, hardware)
 
     def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""

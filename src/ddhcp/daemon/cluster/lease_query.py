@@ -143,7 +143,7 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def _request(self, address: Address, number: int, first: int) -> None:
-        self._send(address, ClientsRequest(number, first or FIRST_SLOT * self._ipv6))
+        self._send(address, ClientsRequest(number, first or FIRST_SLOT * self._ipv6, reads_details=True))
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
         # Version 0.4 orders slots by their low half, so only the cursor shows that its pages advance.

@@ -13,6 +13,7 @@ from ...core.records import StoredLease
 from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ..host_names import HostNames
+from .lease_details import with_details
 from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
 
 _PAGE_LEASES: Final = 30  # about as many as fit in one reply
@@ -33,6 +34,8 @@ class LeaseResponder:
         space = CLIENTS_BYTES
         for lease in leases:
             client = self._client(lease, now)
+            if request.reads_details:
+                client = with_details(client, lease)
             space -= client_size(client)
             if space < 0:
                 following = lease.address

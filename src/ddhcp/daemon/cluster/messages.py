@@ -30,6 +30,8 @@ CHUNK_BYTES: Final = 1024
 _MAX_NOTE_BYTES = 200
 _WANTS_REPLY, _IS_FALLBACK = 1, 2
 _IS_REMOVED, _HAS_ADDRESS = 1, 2
+_IS_PRIVATE: Final = 1
+_HAS_DETAILS: Final = 2
 _NODE_SIZE = 16
 _MAC_SIZE = 6
 _IAID_SIZE = 4
@@ -37,9 +39,10 @@ _PREFIX: Final = struct.Struct("!16sB")
 _MULTICAST_BIT = 1
 
 _NUMBER: Final = struct.Struct("!I")
-_CLIENTS_REQUEST: Final = struct.Struct("!II")  # number, first address
+_CLIENTS_REQUEST: Final = struct.Struct("!II")  # number, first address; followed by 1 if the sender reads details
 _CLIENTS_REPLY: Final = struct.Struct("!IIB")  # number, next address or 0, flags
 _CLIENT: Final = struct.Struct("!I6sBiIIBBB")  # followed by node address, client identifier and host name
+_DETAILS_SIZE: Final = struct.Struct("!H")  # with _HAS_DETAILS after each client; followed by its details
 _HOST_DIGESTS: Final = struct.Struct(f"!B{HOST_BUCKETS}I")  # flags, digests
 _HOST: Final = struct.Struct("!6sBQ8sIB")  # MAC, flags, version, author, address, length of the name that follows
 _HISTORY_REQUEST: Final = struct.Struct("!IQ")  # number, Unix time or 0; followed by an IPv4 or MAC address
@@ -72,6 +75,7 @@ class ClientsRequest:
 
     number: int
     first: int
+    reads_details: bool = False  # versions before 0.7 do not
 
 
 @dataclass(slots=True, frozen=True)
@@ -90,6 +94,7 @@ class Client:
     at: NodeIdentity  # the node that the client is attached to; empty for the sender
     client_id: bytes
     name: bytes
+    details: bytes = b""  # further fields of the lease, as :mod:`.lease_details` encodes them
 
     @property
     def holder(self) -> bytes:
@@ -244,8 +249,9 @@ Send = Callable[[NodeIdentity, Message], None]
 
 
 def client_size(client: Client) -> int:
-    """Return the number of bytes that a lease takes in a reply to a peer."""
-    return _CLIENT.size + len(client.at) + len(client.client_id) + len(client.name)
+    """Return the most bytes that a lease takes in a reply to a peer."""
+    texts = (client.at, client.client_id, client.name, client.details)
+    return _CLIENT.size + _DETAILS_SIZE.size + sum(map(len, texts))
 
 
 def _slot_of_holder(address: Address, holder: bytes) -> Address:
@@ -254,7 +260,7 @@ def _slot_of_holder(address: Address, holder: bytes) -> Address:
     return slot_of(binding.address, binding.length) if address >= FIRST_SLOT and binding.address else address
 
 
-def _write_clients(clients: tuple[Client, ...]) -> bytes:
+def _write_clients(clients: tuple[Client, ...], *, has_details: bool = False) -> bytes:
     parts = []
     for x in clients:
         sizes = (len(x.at), len(x.client_id), len(x.name))
@@ -262,10 +268,12 @@ def _write_clients(clients: tuple[Client, ...]) -> bytes:
             _CLIENT.pack(x.address & LOW_HALF, x.mac, STATES.index(x.state), x.left_s, x.since_s, x.heard_s, *sizes)
         )
         parts += (x.at, x.client_id, x.name)
+        if has_details:
+            parts += (_DETAILS_SIZE.pack(len(x.details)), x.details)
     return b"".join(parts)
 
 
-def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
+def _read_clients(data: bytes, position: int, *, has_details: bool = False) -> tuple[Client, ...]:
     clients = []
     while position < len(data):
         address, mac, state, left_s, since_s, heard_s, *sizes = _CLIENT.unpack_from(data, position)
@@ -274,6 +282,10 @@ def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
         for size in sizes:
             texts.append(data[position : position + size])
             position += size
+        if has_details:
+            (size,) = _DETAILS_SIZE.unpack_from(data, position)
+            position += _DETAILS_SIZE.size + size
+            texts.append(data[position - size : position])
         if position > len(data) or state >= len(STATES) or sizes[0] not in (0, _NODE_SIZE):
             raise ValueError("invalid lease")
         address = _slot_of_holder(address, texts[1][:-_IAID_SIZE])
@@ -283,9 +295,22 @@ def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
     return tuple(clients)
 
 
+def _read_clients_request(data: bytes) -> ClientsRequest:
+    number, first = _CLIENTS_REQUEST.unpack_from(data)
+    return ClientsRequest(number, first, reads_details=data.startswith(b"\1", _CLIENTS_REQUEST.size))
+
+
+def _write_clients_reply(reply: ClientsReply) -> bytes:
+    has_details = any(client.details for client in reply.clients)
+    flags = _IS_PRIVATE * reply.is_private | _HAS_DETAILS * has_details
+    head = _CLIENTS_REPLY.pack(reply.number, reply.following, flags)
+    return head + _write_clients(reply.clients, has_details=has_details)
+
+
 def _read_clients_reply(data: bytes) -> ClientsReply:
     number, following, flags = _CLIENTS_REPLY.unpack_from(data)
-    return ClientsReply(number, _read_clients(data, _CLIENTS_REPLY.size), following, bool(flags & 1))
+    clients = _read_clients(data, _CLIENTS_REPLY.size, has_details=bool(flags & _HAS_DETAILS))
+    return ClientsReply(number, clients, following, bool(flags & _IS_PRIVATE))
 
 
 def _read_host_digests(data: bytes) -> ReservationsDigest:
@@ -428,14 +453,10 @@ def _read_report_reply(data: bytes) -> ReportReply:
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
     ClientsRequest: (
         1,
-        lambda data: ClientsRequest(*_CLIENTS_REQUEST.unpack_from(data)),
-        lambda m: _CLIENTS_REQUEST.pack(m.number, m.first),
+        _read_clients_request,
+        lambda m: _CLIENTS_REQUEST.pack(m.number, m.first) + b"\1" * m.reads_details,
     ),
-    ClientsReply: (
-        2,
-        _read_clients_reply,
-        lambda m: _CLIENTS_REPLY.pack(m.number, m.following, m.is_private) + _write_clients(m.clients),
-    ),
+    ClientsReply: (2, _read_clients_reply, _write_clients_reply),
     ReservationsDigest: (
         3,
         _read_host_digests,

@@ -1,0 +1,177 @@
+"""Every field of a lease passes through the store, replication and the views, unless an exception here says why not.
+
+The fields come from the dataclasses, so a new one fails each test whose step of the recipe in docs/development.md is
+missing.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import sqlite3
+from dataclasses import fields, replace
+from pathlib import Path
+
+import pytest
+
+from ddhcp.core.effects import SaveLease
+from ddhcp.core.records import StoredLease
+from ddhcp.core.state.lease import LEASED
+from ddhcp.daemon.api.rows import lease_row
+from ddhcp.daemon.cluster import messages
+from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of
+from ddhcp.daemon.cluster.lease_responder import LeaseResponder
+from ddhcp.dhcp import keys
+from ddhcp.store.changes import pack, unpack
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.lease_rows import COLUMNS
+from ddhcp.swarm import sync
+from ddhcp.swarm.wide import renumber
+from support.virtual_lan import LEASE_S, VirtualLan
+
+NAMES = [each.name for each in fields(StoredLease)]
+WITHOUT_COLUMN = {
+    "kept_s",  # always 0
+    "ipv6",  # encoded in relay_info
+    "released_at",  # shares the column held_until
+}
+# What one node knows about its own row and its replicas. Each node has its own values.
+OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "has_agreed", "stamp", "peer_stamps"}
+NOT_SHOWN = {*WITHOUT_COLUMN, *OF_ONE_NODE, "generation", "term_s", "relay_info", "fqdn_flags"}
+NOT_LISTED = NOT_SHOWN - {"fqdn_flags"}  # for peers
+
+
+def distinct_values(kind: type) -> dict[str, object]:
+    """Return a value for each field of a dataclass that is neither its default nor the value of another field."""
+    values = {}
+    for number, field in enumerate(fields(kind), 1):
+        by_type = {bytes: field.name.encode().ljust(16, b"."), int: number, float: 100.0 * number, bool: True}
+        by_type[str] = field.name
+        values[field.name] = by_type.get(type(getattr(BLANKS[kind], field.name)))
+        assert values[field.name] or field.name in WITHOUT_COLUMN, f"give {field.name} a value here"
+    return values
+
+
+BLANKS = {StoredLease: StoredLease(0, b"", b"", "", 0.0), sync.AddressRecord: sync.AddressRecord(0, 0, b"")}
+SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", kept_s=0, identity=b"\0identifier")
+ROWS = [
+    replace(SAMPLE, has_agreed=False),
+    replace(SAMPLE, state="kept", granted_s=0, held_until=0.0, released_at=50.0, is_pending=False),
+]
+
+
+def differing(one: object, other: object) -> set[str]:
+    """Return the names of the fields that differ. Times travel as whole seconds."""
+
+    def differs(first: object, second: object) -> bool:
+        return second != (pytest.approx(first, abs=2) if isinstance(first, float) else first)
+
+    return {each.name for each in fields(one) if differs(getattr(one, each.name), getattr(other, each.name))}
+
+
+def pair_with(sample: StoredLease) -> tuple[VirtualLan, StoredLease]:
+    """Return a pair whose first server has started from a store with this lease, and the stored row."""
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    lan.run_for(5)
+    granted = lan.disks[0].leases[lan.held[client]]
+    kept = {name: getattr(granted, name) for name in (*OF_ONE_NODE, "address", "expires_at")}
+    row = replace(sample, **kept, term_s=LEASE_S + 1)
+    row.expires_at = row.held_until
+    lan.disks[0].leases[row.address] = row
+    lan.start(0, 1)  # or the partner would uphold the lease that it has seen granted
+    return lan, row
+
+
+class SentNames:
+    def of(self, lease: StoredLease) -> bytes:
+        return lease.hostname
+
+
+def listed(lan: VirtualLan, row: StoredLease, *, reads_details: bool = True) -> bytes:
+    """Return the encoded page with which the owner of a lease's block answers a request for its clients."""
+    (owner,) = [node for node in lan.nodes if node.inspect.lease(row.address)]
+    request = messages.read(messages.write(messages.ClientsRequest(1, 0, reads_details)))
+    return messages.write(LeaseResponder(owner, SentNames).page(request, lan.now))
+
+
+def test_the_column_list_names_the_columns_of_the_schema_and_the_fields(tmp_path: Path) -> None:
+    SqliteStore(tmp_path / "store").close()
+    with contextlib.closing(sqlite3.connect(tmp_path / "store")) as db:
+        in_schema = {row[1] for row in db.execute("pragma table_info(lease)")}
+    assert in_schema == set(COLUMNS) == set(NAMES) - WITHOUT_COLUMN
+
+
+@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.state)
+def test_every_field_reaches_the_writer_and_returns_from_the_file(tmp_path: Path, row: StoredLease) -> None:
+    with contextlib.closing(SqliteStore(tmp_path / "store")) as store:
+        store.commit(unpack(pack([SaveLease(replace(row, address=99)), SaveLease(row)])))
+        assert differing(row, store.reread().leases[0]) == set()
+
+
+def test_every_field_of_a_record_is_encoded_and_renumbered() -> None:
+    record = sync.AddressRecord(0, 0, b"")
+    for name, value in (distinct_values(sync.AddressRecord) | {"state": sync.RECORD_LEASED}).items():
+        setattr(record, name, value)
+    section = sync.BlockSection(0, 1, bytes(16), [])
+    empty_size = len(sync.write_block_section(section))
+    section.records += (record, record)
+    encoded = sync.write_block_section(section)
+    assert len(encoded) == empty_size + 2 * record.size()
+    assert differing(record, sync.read_block_section(encoded).records[1]) == set()
+    moved = renumber(sync.Sync(b"", b"", 1, 1, 0, 0, 0, [section]), lambda first: first + (1 << 32), int)
+    assert differing(record, moved.sections[0].records[1]) == {"address"}
+
+
+def test_every_field_survives_a_restart_and_reaches_the_partners_store() -> None:
+    lan, row = pair_with(SAMPLE)
+    assert differing(row, lan.nodes[0].inspect.record(row.address)) <= {"held_until", "generation"}
+    assert differing(*(disk.leases[row.address] for disk in lan.disks)) <= OF_ONE_NODE
+
+
+def test_the_next_client_of_an_address_inherits_no_field() -> None:
+    lan, row = pair_with(SAMPLE)
+    chaddr = b"\2other".ljust(16, b"\0")
+    expected = StoredLease(row.address, keys.for_chaddr(chaddr), chaddr, "leased", lan.now)
+    lease = lan.nodes[0]._leases.bind(row.address, expected.identity, chaddr, LEASED, lan.now)
+    assert differing(expected, lease.stored()) <= {*OF_ONE_NODE, "term_s"}  # the former lease may still run
+
+
+def test_every_field_is_in_the_client_list_for_a_partner() -> None:
+    lan, row = pair_with(SAMPLE)
+    (client,) = messages.read(listed(lan, row)).clients
+    assert differing(row, lease_of(client, lan.now)) <= NOT_LISTED
+
+
+def test_the_api_shows_every_field() -> None:
+    """No exception is shown, so a partner's client looks like a server's own."""
+    lan, row = pair_with(SAMPLE)
+    node = lan.nodes[0]
+
+    def shown(lease: StoredLease) -> object:
+        return lease_row(lease, node.config.pool, 0, name=lease.hostname, seen=None, owner=b"", inspect=node.inspect)
+
+    blank = replace(BLANKS[StoredLease], address=row.address + 1)
+    full = replace(SAMPLE, address=row.address)
+    assert {name for name in NAMES if shown(replace(full, **{name: getattr(blank, name)})) == shown(full)} == NOT_SHOWN
+
+
+def test_a_partner_before_version_0_7_gets_its_own_format() -> None:
+    assert messages.read(b"\1\0\0\0\1\0\0\0\0") == messages.ClientsRequest(1, 0, reads_details=False)
+    lan, row = pair_with(SAMPLE)
+    page = listed(lan, row, reads_details=False)
+    assert page.startswith(b"\2\0\0\0\1\0\0\0\0\0")
+    assert page.endswith(b"identifier" + row.hostname)
+
+
+def test_the_largest_lease_fits_into_a_page() -> None:
+    texts = {name: b"x" * 255 for name in (*FIELDS.values(), "hostname") if isinstance(getattr(SAMPLE, name), bytes)}
+    identity = keys.for_clone(keys.for_client_id(b"x" * 255), SAMPLE.chaddr)
+    lan, row = pair_with(replace(SAMPLE, **texts | {"chaddr": SAMPLE.chaddr, "identity": identity}))
+    (client,) = messages.read(listed(lan, row)).clients
+    assert lease_of(client, lan.now).identity == identity
+
+
+@pytest.mark.parametrize("details", [b"\xff\0\2ab\3\0\1\5", b"\3\0\1\5\3\0\2\6", b"\3\0\1\5\3"])
+def test_unknown_and_incomplete_details_are_skipped(details: bytes) -> None:
+    client = messages.Client(1, bytes(6), "leased", 60, 0, 0, b"", b"", b"", details)
+    assert lease_of(client, 0.0).fqdn_flags == 5
