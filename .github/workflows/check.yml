@@ -1,0 +1,46 @@
+# Checks every change, and builds the packages of a tag. The slow tests are left to .ci/run.
+name: Check
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+env:
+  DDHCP_REQUIRE_RELEASES: "1"
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12 # the oldest system that the packages are for
+      options: --privileged --init # the tests create namespaces, and wait for daemons to be reaped
+    steps:
+      # Without git, the checkout would have no history. The workspace belongs to the runner's user.
+      - name: Install the build tools
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends build-essential ca-certificates git netbase procps \
+            python3-dev python3-venv
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests run earlier releases
+          persist-credentials: false
+      - name: Compare the tag with the version
+        if: github.ref_type == 'tag'
+        run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
+      - run: make check
+      - if: github.ref_type == 'tag'
+        run: make deb wheel COMPILE_FOR=all
+      - if: github.ref_type == 'tag'
+        uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: dist/
+          if-no-files-found: error
