@@ -8,7 +8,8 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.setup import first_policy, join_token, local_file
+from ddhcp.ctl import join_token
+from ddhcp.daemon.setup import first_policy, local_file
 
 SECRET = b"a key may be any text of 16 bytes or more \xff"
 TOKEN = join_token.encode(SECRET)

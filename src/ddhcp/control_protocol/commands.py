@@ -63,6 +63,7 @@ PEER_DOWN: Command[replies.PeerDown] = Command("peer-down")
 RETIRE: Command[replies.Retired] = Command("retire")
 END_WAIT: Command[replies.WaitsEnded] = Command("end-wait")
 TEST_ALERT: Command[replies.AlertsTested] = Command("test-alert")
+ROTATE_KEY: Command[replies.KeyRotated] = Command("rotate-key")
 DRAIN: Command[replies.Draining] = Command("drain")
 RELOAD: Command[replies.Reloaded] = Command("reload")
 

@@ -501,6 +501,17 @@ class Peers(TypedDict):
     left_out: Count
 
 
+class RotatingPeer(TypedDict):
+    name: str
+    state: Annotated[str, one_of("done", "failed", "other-key", "silent")]
+
+
+class KeyRotated(TypedDict):
+    id: Annotated[str, "The ID of the key in the key file"]
+    unfinished: Annotated[bool, "Whether this server still accepts the former key"]
+    peers: list[RotatingPeer]
+
+
 class PeerDown(NamedNode):
     already_down: bool
     lead_time_s: Annotated[Count, "Configured lead time"]

@@ -12,6 +12,7 @@ import shutil
 import sys
 from pathlib import Path
 
+from ..console.errors import StartError
 from .connection import CtlError
 from .daemon_client import Object
 
@@ -41,9 +42,7 @@ def key(options: argparse.Namespace) -> Object:
 
     path = Path(options.file).absolute()
     is_new = options.action == "generate"
-    material = secrets.token_urlsafe(_KEY_BYTES).encode() if is_new else sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)
-    if len(material) > _MAX_INPUT_BYTES:
-        raise CtlError(f"the input is longer than {_MAX_INPUT_BYTES} bytes; is it a key?")
+    material = new_secret() if is_new else _read_secret()
     key_id = Key.derive(material.strip()).key_id.hex()
     try:
         _write(path, material.strip() + b"\n")
@@ -56,6 +55,24 @@ def key(options: argparse.Namespace) -> Object:
         if is_new:
             print(_ADVICE.format(path=shlex.quote(str(path)), value=json.dumps(str(path), ensure_ascii=False)))
     return {"file": str(path), "id": key_id}
+
+
+def new_secret() -> bytes:
+    """Return the text of a new key."""
+    return secrets.token_urlsafe(_KEY_BYTES).encode()
+
+
+def _read_secret() -> bytes:
+    """Read a key file's text, or a join token. Any text is a key, so a damaged token must not pass for one."""
+    from . import join_token
+
+    given = sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)
+    if len(given) > _MAX_INPUT_BYTES:
+        raise CtlError(f"the input is longer than {_MAX_INPUT_BYTES} bytes; is it a key?")
+    try:
+        return join_token.decode(given.decode(errors="replace")) if join_token.is_in(given) else given
+    except StartError as error:
+        raise CtlError(f"{error}. Give the token alone") from None
 
 
 def _write(path: Path, content: bytes) -> None:

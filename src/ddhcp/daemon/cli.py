@@ -18,14 +18,17 @@ from ..settings.options import parse_option
 from ..settings.value_types import BadValue, ListOf, ValueType
 from ..store.location import SYSTEM_STORES, find_store
 
-SETUP_COMMANDS = ("init", "join")
+SETUP_COMMANDS = ("init", "join", "backup", "rotate-key", "container")
 _LEVELS = ("warning", "info", "debug")
 
 _USAGE = """\
 ddhcp [-h] [-d|-D] [-L] [-c CLT-IFACE] [-i SRV-IFACE]
              [-t TENTATIVE-TIMEOUT] [OPTION ...]
        ddhcp init               set up the first server, with a dashboard
-       ddhcp join SERVER TOKEN  set up a further server; init prints this line"""
+       ddhcp join SERVER TOKEN  set up a further server; init prints this line
+       ddhcp backup FILE        write a backup; init --from restores it
+       ddhcp rotate-key         replace the key of all servers
+       ddhcp container          set up and serve as a container's main process"""
 
 _DESCRIPTION = (
     "A highly available, distributed DHCPv4 and DHCPv6 server. Servers share the\n"

@@ -397,6 +397,7 @@ class Loop:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
         if stored.skipped:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": stored.skipped})
+        self._cluster.rotation.resume(self._store.path)
         self._restore(stored, now)
         migrate_hosts(stored.hosts, self._config, self._effect_runner.store)
         self._recorder.start(self._config.effective.settings[schema.HISTORY], now, has_history=stored.has_history)
@@ -599,7 +600,8 @@ class Loop:
     def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""
         self._config.finish_reload()
-        self._reconfigure(self._config.effective.settings, change.config, now)
+        keys = self._cluster.rotation.configure(change.config.keys)
+        self._reconfigure(self._config.effective.settings, replace(change.config, keys=keys), now)
         self._cluster.shares_leases = change.settings[schema.SHARE_CLIENTS]
         if self._hooks is not None:
             self._hooks.command = change.hook

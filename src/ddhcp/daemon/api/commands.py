@@ -46,6 +46,7 @@ from .config_status import config_problems, config_status
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
 from .findings import FAILING
 from .health import DaemonState, Problem, problems, worst_level
+from .key_command import rotate_key, rotation_problems
 from .lease_list import LeaseList
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
@@ -175,6 +176,9 @@ class Api:
             ),
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
             _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(self.alerts)),
+            _serve(
+                commands.ROTATE_KEY, lambda x: rotate_key(self._node, self.cluster.rotation, x["step"], self._clock())
+            ),
             _serve(commands.DRAIN, self._drain),
             _serve(commands.RELOAD, self._reload),
         )
@@ -298,6 +302,7 @@ class Api:
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
         usage = node.subnets.usage(now)
+        found += rotation_problems(self.cluster.rotation)
         found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
         found += disagreements(node, self.cluster.evidence.other_lead_times(), now)
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]

@@ -59,6 +59,8 @@ _LEASE_REQUEST: Final = struct.Struct("!II")  # number, address; followed by a M
 _LEASE_REPLY: Final = struct.Struct("!I?")  # number, is private
 _REPORT_REQUEST: Final = struct.Struct("!II?")  # number, offset, is trial
 _REPORT_REPLY: Final = struct.Struct("!I??")  # number, is trial, has more; followed by the data
+_KEY_REQUEST: Final = struct.Struct("!I4sB")  # number, key ID, step
+_KEY_REPLY: Final = struct.Struct("!I??")  # number, has key, is done
 
 CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 2 - _NUMBER.size - _CLIENTS_REPLY.size  # available for clients in one reply
 HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
@@ -241,10 +243,46 @@ class ReportReply:
     data: bytes
 
 
+class KeyStep(enum.IntEnum):
+    """The steps that finish a key rotation, in their order."""
+
+    CHECK = 0  # change nothing
+    SIGN = 1  # sign with the new key
+    REVOKE = 2  # refuse the former key
+
+
+@dataclass(slots=True, frozen=True)
+class KeyRequest:
+    """Asks a peer to take a step of the rotation to the key ``key_id``."""
+
+    number: int
+    key_id: bytes
+    step: KeyStep
+
+
+@dataclass(slots=True, frozen=True)
+class KeyReply:
+    """Tells whether the sender has that key, and has stored the step."""
+
+    number: int
+    has_key: bool
+    is_done: bool
+
+
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
 HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
 ReportMessage = ReportRequest | ReportReply
-Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryMessage | ConfigMessage | ReportMessage
+Message = (
+    ClientsRequest
+    | ClientsReply
+    | LeaseRequest
+    | LeaseReply
+    | HistoryMessage
+    | ConfigMessage
+    | ReportMessage
+    | KeyRequest
+    | KeyReply
+)
 Send = Callable[[NodeIdentity, Message], None]
 
 
@@ -449,6 +487,11 @@ def _read_report_reply(data: bytes) -> ReportReply:
     return ReportReply(number, is_trial, has_more, data[_REPORT_REPLY.size :])
 
 
+def _read_key_request(data: bytes) -> KeyRequest:
+    number, key_id, step = _KEY_REQUEST.unpack_from(data)
+    return KeyRequest(number, key_id, KeyStep(step))
+
+
 # Type byte, decoder and encoder of each message.
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
     ClientsRequest: (
@@ -494,6 +537,12 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
         lambda m: _REPORT_REQUEST.pack(m.number, m.offset, m.is_trial),
     ),
     ReportReply: (21, _read_report_reply, lambda m: _REPORT_REPLY.pack(m.number, m.is_trial, m.has_more) + m.data),
+    KeyRequest: (28, _read_key_request, lambda m: _KEY_REQUEST.pack(m.number, m.key_id, m.step)),
+    KeyReply: (
+        29,
+        lambda data: KeyReply(*_KEY_REPLY.unpack_from(data)),
+        lambda m: _KEY_REPLY.pack(m.number, m.has_key, m.is_done),
+    ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
 # A message with a slot in this field follows the type byte _WIDE and the slot's high half.

@@ -23,7 +23,7 @@ def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
 
     All keys verify, and the last by name signs. Dot files and names ending in a tilde are ignored.
     """
-    names = _names(path)
+    names = key_files(path)
     keys = {name: Key.derive(_read(name)) for name in names}
     try:
         return KeyRing(keys[names[-1]], tuple(keys.values()), is_mixed)
@@ -33,10 +33,11 @@ def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
 
 def signing_secret(path: Path) -> bytes:
     """Return the text of the key that signs, from a file or directory. Raises :class:`StartError`."""
-    return _read(_names(path)[-1])
+    return _read(key_files(path)[-1])
 
 
-def _names(path: Path) -> list[Path]:
+def key_files(path: Path) -> list[Path]:
+    """Return the files that ``swarm.key-file`` stands for, the signing one last. Raises :class:`StartError`."""
     if not path.is_dir():
         return [path]
     try:

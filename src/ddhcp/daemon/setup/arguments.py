@@ -10,6 +10,7 @@ from ...settings import dhcp, names, schema
 from ...settings.addresses import ADDRESS, RANGE
 from ...settings.value_types import INTERFACE
 from ..cli import Parser, argument_type
+from .chore_arguments import add_chores
 from .first_policy import DEFAULT_LEASE_TIME
 
 DASHBOARD_PORT = 8067
@@ -26,6 +27,7 @@ examples:
   ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199
   ddhcp init -c eth0 -c eth0.20
   ddhcp init --from /etc/dnsmasq.conf           replace that server
+  ddhcp init --from ddhcp.backup                restore a backup
   ddhcp init --domain home.arpa --tls           also later"""
 _JOIN = """\
 Set up and start a further server. It serves each subnet of the shared
@@ -41,14 +43,14 @@ _STATUS = "\n\nExit status: 0 serving, 1 started but not serving yet, 2 failed."
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """Build the parser of both commands."""
+    """Build the parser of the set-up commands."""
     parser = Parser(prog="ddhcp")
     add_commands(parser)
     return parser
 
 
 def add_commands(parser: argparse.ArgumentParser) -> None:
-    """Add ``init`` and ``join`` to a parser."""
+    """Add ``init``, ``join`` and the chores to a parser."""
     commands = parser.add_subparsers(dest="command", title="commands", prog="ddhcp")
     init, join = (
         commands.add_parser(
@@ -114,12 +116,16 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             help=f"where the dashboard listens (default: the interface's address, port {DASHBOARD_PORT}); in a later "
             "run, add the dashboard",
         )  # fmt: skip
-        command.add_argument(
-            "--instance", metavar="NAME", type=_instance, default="lan",
-            help="use /etc/ddhcp/NAME.toml and the unit ddhcp@NAME (default lan)",
-        )  # fmt: skip
         command.add_argument("-y", "--yes", action="store_true", help="ask nothing, use the defaults")
         command.add_argument("--json", action="store_true", help="print the result as JSON, and ask nothing")
+    for command in (init, join, *add_chores(commands.add_parser)):
+        command.add_argument(
+            "--instance",
+            metavar="NAME",
+            type=_instance,
+            default="lan",
+            help="use /etc/ddhcp/NAME.toml and the unit ddhcp@NAME (default lan)",
+        )
 
 
 def _add_change_over(init: argparse.ArgumentParser) -> None:
@@ -130,7 +136,7 @@ def _add_change_over(init: argparse.ArgumentParser) -> None:
         nargs="+",
         action="extend",
         help="replace another DHCP server: its configuration, leases and captures as for ddhcp-import, and the "
-        "converted file if you have edited it",
+        "converted file if you have edited it. Or restore a backup or an exported configuration",
     )
     init.add_argument(
         "--address",

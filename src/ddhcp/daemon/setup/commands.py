@@ -7,10 +7,8 @@ last, so a run that was interrupted or failed can be repeated, also with other a
 from __future__ import annotations
 
 import argparse
-import getpass
 import json
 import os
-import secrets
 import socket
 import sys
 import time
@@ -19,8 +17,10 @@ from ipaddress import IPv4Address, IPv4Network, ip_address
 from pathlib import Path
 
 from ...console.errors import StartError
+from ...ctl import join_token
 from ...ctl.connection import CtlError
 from ...ctl.daemon_client import Object
+from ...ctl.key_commands import new_secret
 from ...settings import Settings, combine, load, names, parse, schema
 from ...settings.value_types import toml
 from ..api.findings import FAILING
@@ -29,9 +29,11 @@ from ..links.interfaces import get_interface, interface_with_address
 from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
-from . import first_policy, join_token, notify, summary, switches
+from . import first_policy, notify, summary, switches
 from .arguments import build_parser
+from .backup import back_up
 from .change_over import ChangeOver
+from .container import run_container
 from .dialogue import Dialogue
 from .host import (
     IPV6_ONLY_ADVICE,
@@ -44,13 +46,14 @@ from .host import (
 from .instance import Instance, provide_unit, write_file
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
+from .restore import find_backup, find_export, mark_leases_lost, restore_backup
+from .rotation import Rotation
 
 CHECKS = 4  # at most, while a new server is still being given its free addresses
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
 PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
 INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for five seconds
 _POLL_S = 0.2
-_KEY_BYTES = 32
 _EXIT_INTERRUPTED = 130
 _HEADER = """\
 # The settings of this server alone; see ddhcp.toml(5). Ranges, options and
@@ -65,12 +68,19 @@ _FIRST_RUN_ONLY = (*_LOCAL_KEYS, "range", "router", "dns", "lease_time", "ipv6")
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run ``ddhcp init`` or ``ddhcp join``, and return the exit status. Raises :class:`StartError`."""
+    """Run a set-up command, and return the exit status. Raises :class:`StartError`."""
     join_token.hide_from_process_list()
     options = build_parser().parse_args(arguments)
     if os.geteuid() != 0:
-        raise StartError(f"{options.command} writes to /etc/ddhcp and starts a service; run it as root")
+        raise StartError(f"{options.command} needs the files in /etc/ddhcp and the service; run it as root")
     try:
+        match options.command:
+            case "backup":
+                return back_up(options)
+            case "rotate-key":
+                return Rotation(options).run()
+            case "container":
+                run_container(Instance(options.instance), main)
         return _Setup(options).run()
     except CtlError as error:
         raise StartError(str(error)) from None
@@ -93,7 +103,9 @@ class _Setup:
         self._links: list[Link] = []  # those that this run sets up
         self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
         self._change_over: ChangeOver | None = None
-        if not self._is_join and (options.old_files or options.address):
+        self._backup = None if self._is_join else find_backup(options)
+        self._export = None if self._is_join or self._backup else find_export(options)
+        if not (self._is_join or self._backup or self._export) and (options.old_files or options.address):
             self._change_over = ChangeOver(options, self._instance, self._dialogue)
 
     def run(self) -> int:
@@ -119,11 +131,15 @@ class _Setup:
     def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, Object]:
         """Set the server up and start it. Returns whether systemd runs the server, and its status."""
         instance = self._instance
-        secret = self._read_token() if self._is_join else None
+        secret = join_token.read(self._options.token, self._options.token_file) if self._is_join else None
         destinations = notify.wanted_destinations(self._options.notify)
+        if self._backup is not None:
+            restore_backup(self._backup, self._options, instance, self._dialogue)
         has_unit = self._run_again(secret) if self._is_set_up() else self._prepare(secret)
         if destinations is not None:
             notify.set_destinations(instance, destinations)
+        if self._export is not None:
+            mark_leases_lost(instance)
         before_start()
         instance.start(has_unit=has_unit)
         return has_unit, self._finish(self._links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])])
@@ -161,7 +177,11 @@ class _Setup:
         """Apply the flags that a running server can take. Returns whether systemd runs the server."""
         instance, options = self._instance, self._options
         self._confirm_key(secret)
-        self._dialogue.say(f"This server is set up already, in {instance.config}.")
+        if self._backup is None:
+            self._dialogue.say(f"This server is set up already, in {instance.config}.")
+        if self._export is not None:
+            self._links = self._choose_links(None)
+            self._export.add_to(instance, self._links, self._dialogue)
         settings, domain = load(instance.config), getattr(options, "domain", None)
         has_unit = provide_unit(self._dialogue.warn)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
@@ -172,10 +192,10 @@ class _Setup:
             self._write_token(values, Path(str(settings[schema.KEY_FILE])), is_new=False)
             switches.restart_with(instance, values, has_unit=has_unit)
         instance.start(has_unit=has_unit)
-        if not self._is_join and self._has_lost_policy():
+        if not self._is_join and self._export is None and self._has_lost_policy():
             self._dialogue.warn(
                 "the shared configuration is gone, as after a purge, and no other server has sent it. If one has it, "
-                "start that one instead."
+                "start that one instead. To restore an export or a backup, add --from FILE."
             )
             self._dialogue.confirm("Begin with a new one?")
             self._links = self._choose_links(None)
@@ -187,7 +207,8 @@ class _Setup:
             instance.daemon.ask("config-set", values={names.DOMAIN.key: domain})
         if load(instance.config)[schema.HTTP_LISTEN] is None:
             self._dialogue.say("This server has no dashboard. To add it: ddhcp init --http")
-        self._report_unapplied()
+        if self._backup is None:
+            self._report_unapplied()
         return has_unit
 
     def _has_lost_policy(self) -> bool:
@@ -219,17 +240,6 @@ class _Setup:
 
     # --- before the start -------------------------------------------------------------------------
 
-    def _read_token(self) -> bytes:
-        token, file = self._options.token, self._options.token_file
-        if token and file:
-            raise StartError("give the token or --token-file, not both")
-        if token not in (None, "-"):
-            return join_token.decode(token)
-        if file is None and sys.stdin.isatty():
-            return join_token.decode(getpass.getpass("Join token: "))
-        with sys.stdin.buffer if file in (None, "-") else open(file, "rb") as source:
-            return join_token.decode(source.read(join_token.MAX_TOKEN_BYTES).decode(errors="replace"))
-
     def _prepare(self, secret: bytes | None) -> bool:
         """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
         instance, dialogue = self._instance, self._dialogue
@@ -243,7 +253,10 @@ class _Setup:
             )
         options = self._options
         questions = dialogue if self._change_over is None else Dialogue(is_interactive=False)  # the import is complete
-        policy, has_domain = ("", False) if self._is_join else choose_policy(options, questions, self._links, earlier)
+        policy = "" if self._export is None else self._export.policy_for(self._links, dialogue)
+        has_domain = False
+        if not self._is_join and self._export is None:
+            policy, has_domain = choose_policy(options, questions, self._links, earlier)
         local = self._local_settings(link, earlier, nearby)
         settings = combine(parse(_as_file(local), str(instance.config)), Settings())
         local |= switches.wanted_settings(
@@ -365,7 +378,7 @@ class _Setup:
         key_file = Path(str(local[schema.KEY_FILE.key]))
         is_new = secret is not None or not key_file.exists()
         if is_new:
-            write_file(key_file, (secret or secrets.token_urlsafe(_KEY_BYTES).encode()) + b"\n")
+            write_file(key_file, (secret or new_secret()) + b"\n")
         self._write_token(local, key_file, is_new=is_new)
 
     def _write_token(self, local: Mapping[str, object], key_file: Path, *, is_new: bool) -> None:

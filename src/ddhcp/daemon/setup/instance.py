@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NoReturn
 
 from ... import install
 from ...console.errors import StartError
@@ -18,6 +19,7 @@ from ...control_protocol.protocol import SOCKET_NAME
 from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
 from ...ctl.daemon_client import Daemon, Object
 from ...ctl.key_commands import SERVICE_GROUP
+from ...settings import Settings, load
 from ...store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
 from ..process.service_user import SYSTEMD
 
@@ -63,6 +65,23 @@ class Instance:
         """The name of the systemd unit."""
         return f"ddhcp@{self.name}"
 
+    @property
+    def container_mark(self) -> Path:
+        """A file that exists if the daemon is a container's main process, which only the engine can restart."""
+        return self.daemon.path.with_name("container")
+
+    def settings(self) -> Settings:
+        """Read the configuration file. Raises :class:`StartError`."""
+        if not self.config.exists():
+            raise StartError(f"there is no {self.config}; run `ddhcp init`, or name the server with --instance")
+        return load(self.config)
+
+    def become_daemon(self) -> NoReturn:
+        """Replace this process, the main one of a container, by the daemon."""
+        self.container_mark.parent.mkdir(parents=True, exist_ok=True)
+        self.container_mark.touch()
+        os.execv(sys.executable, _command_line(_DAEMON, "-F", str(self.config), "--stay-drained"))
+
     def status(self) -> Object | None:
         """Return the daemon's status, or None if it is not running."""
         try:
@@ -90,12 +109,16 @@ class Instance:
                 run("systemctl", "disable", "--now", self.unit)  # or it would retry for ever
                 raise StartError(f"{self.unit} did not start: {why.removeprefix('ddhcp: ')}")
         elif not is_running:
+            if self.container_mark.exists():
+                raise StartError("the server is drained or still starting; restart the container, or try again")
             result = run_program(_DAEMON, "-d", "-F", str(self.config))
             if result.returncode:
                 raise StartError(f"the server did not start: {result.stderr.strip().removeprefix('ddhcp: ')}")
 
     def stop(self, store: Path, *, has_unit: bool) -> None:
         """Stop the daemon, if it runs with this lease store. Raises :class:`StartError`."""
+        if self.container_mark.exists():
+            raise StartError("this needs a restart; put the flags into DDHCP_FLAGS, and recreate the container")
         if has_unit:
             run("systemctl", "stop", self.unit)
         if self.status() is not None and not drain(self.daemon, store):
@@ -154,8 +177,12 @@ def _let_service_read(path: Path) -> None:
 
 def run_program(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run one of ddhcp's programs from this installation, which need not be in the PATH."""
+    return run(*_command_line(module, *arguments))
+
+
+def _command_line(module: str, *arguments: str) -> list[str]:
     script = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from {module} import main; sys.exit(main())"
-    return run(sys.executable, "-P", "-c", script, *arguments)
+    return [sys.executable, "-P", "-c", script, *arguments]
 
 
 def run(*command: str) -> subprocess.CompletedProcess[str]:

@@ -6,6 +6,7 @@ import textwrap
 from ipaddress import ip_address
 from pathlib import Path
 
+from ...ctl import join_token
 from ...ctl.daemon_client import Object
 from ...ctl.formatting import safe
 from ...settings import Settings, names, schema
@@ -15,7 +16,6 @@ from ..api.health import counted, listed
 from ..api.subnet_redundancy import REDUNDANT
 from ..process.start_notes import dashboard_url
 from ..process.swarm_keys import signing_secret
-from . import join_token
 from .host import Link
 from .instance import Instance
 from .notify import destination_labels

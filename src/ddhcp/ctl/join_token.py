@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import getpass
 import hmac
+import sys
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...swarm import Key
+from ..console.errors import StartError
+from ..swarm import Key
 
 MAX_TOKEN_BYTES = 8192  # enough for the largest key file
 _PREFIX = "ddhcp1"
@@ -32,6 +34,23 @@ def decode(text: str) -> bytes:
     raise StartError("the join token is incomplete or mistyped; `ddhcp init` on the first server prints it again")
 
 
+def is_in(text: bytes) -> bool:
+    """Return whether text has a join token or the start of one, in any case and also in UTF-16."""
+    return f"{_PREFIX}.".encode() in text.replace(b"\0", b"").lower()
+
+
+def read(token: str | None, file: str | None) -> bytes:
+    """Return the key in a token from the command line, a file or standard input. Raises :class:`StartError`."""
+    if token and file:
+        raise StartError("give the token or --token-file, not both")
+    if token is not None and token != "-":
+        return decode(token)
+    if file is None and sys.stdin.isatty():
+        return decode(getpass.getpass("Join token: "))
+    with sys.stdin.buffer if file is None or file == "-" else open(file, "rb") as source:
+        return decode(source.read(MAX_TOKEN_BYTES).decode(errors="replace"))
+
+
 def dashboard_token(secret: bytes) -> str:
     """Derive the HTTP token, so that one token opens every server's dashboard. It does not reveal the key."""
     return hmac.digest(secret, b"ddhcp dashboard token", "sha256")[:16].hex()
@@ -43,7 +62,7 @@ def hide_from_process_list() -> None:
         fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
         start = int(fields[_ARG_START - _FIELDS_UP_TO_NAME - 1])
         words = Path("/proc/self/cmdline").read_bytes().split(b"\0")
-        hidden = (b"x" * len(word) if f"{_PREFIX}.".encode() in word or b"://" in word else word for word in words)
+        hidden = (b"x" * len(word) if is_in(word) or b"://" in word else word for word in words)
         with open("/proc/self/mem", "r+b", buffering=0) as memory:
             memory.seek(start)
             memory.write(b"\0".join(hidden))

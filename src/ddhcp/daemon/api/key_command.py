@@ -1,0 +1,64 @@
+"""The ``rotate-key`` command, by which ``ddhcp rotate-key`` takes one step. Only the control socket offers it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...core import Node
+from ...primitives.identifiers import NodeIdentity
+from ..cluster.key_rotation import KeyRotation
+from ..cluster.messages import KeyReply, KeyStep
+from ..runtime.deferred import Deferred, settled
+from .arguments import RequestError
+from .health import Problem, finding
+from .rows import node_text
+
+if TYPE_CHECKING:
+    from ...control_protocol.replies import KeyRotated
+
+
+def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Deferred[KeyRotated]:
+    """Take a step. "begin" and "discard" concern this server alone, the others all servers."""
+    peers: list[NodeIdentity] = []
+
+    def report(replies: dict[NodeIdentity, KeyReply]) -> KeyRotated:
+        return {
+            "id": rotation.key_id.hex(),
+            "unfinished": rotation.is_unfinished,
+            "peers": [{"name": node_text(node.inspect, x), "state": _state(replies.get(x))} for x in peers],
+        }
+
+    try:
+        if step == "begin":
+            rotation.begin()
+        elif step == "discard":
+            rotation.take(KeyStep.REVOKE)
+        else:
+            rotation.take(KeyStep[step.upper()])
+            peers += _key_holders(node, now)
+            return rotation.ask(peers, KeyStep[step.upper()], now).map(report)
+    except OSError as error:
+        raise RequestError(f"cannot write beside the lease store: {error.strerror}; check the disk") from None
+    except ValueError as error:
+        raise RequestError(str(error)) from None
+    return settled(report({}))
+
+
+def _key_holders(node: Node, now: float) -> list[NodeIdentity]:
+    """Return the peers that a new key would cut off. A partner counts until it is retired, as it may return."""
+    trusted = [peer.address for peer in node.inspect.peers(now) if peer.is_trusted and peer.state == "up"]
+    return sorted({*trusted, *(peer.address for peer in node.inspect.redundancy(now).peers)})
+
+
+def _state(reply: KeyReply | None) -> str:
+    if reply is None:
+        return "silent"
+    if not reply.has_key:
+        return "other-key"
+    return "done" if reply.is_done else "failed"
+
+
+def rotation_problems(rotation: KeyRotation) -> list[Problem]:
+    """Warn while the former key is still accepted."""
+    text = "The former key is still accepted. Once every server has the new key, run: ddhcp rotate-key --finish"
+    return [finding("rotation-unfinished", text)] if rotation.is_unfinished else []

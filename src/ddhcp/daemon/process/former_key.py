@@ -1,0 +1,57 @@
+"""The swarm key that a rotation is replacing.
+
+The service cannot write to /etc, yet one command ends a rotation on all servers. So the new key goes into the key file
+at once, and the former key waits beside the lease store, where the daemon can delete it. A server that loses this file
+accepts fewer keys, never more.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+from pathlib import Path
+from typing import Final
+
+from ...swarm import Key
+
+_LAYOUT: Final = struct.Struct("!?4s32s")  # whether the key still signs, its ID, its secret
+
+
+class FormerKey:
+    """The file ``STORE.former-key``. All methods raise OSError."""
+
+    def __init__(self, store: Path) -> None:
+        self._path = Path(f"{store}.former-key")
+
+    def read(self) -> tuple[Key, bool] | None:
+        """Return the key and whether it still signs, or None outside a rotation."""
+        try:
+            signs, key_id, secret = _LAYOUT.unpack(self._path.read_bytes())
+        except (FileNotFoundError, NotADirectoryError, struct.error):
+            return None
+        return Key(secret, key_id), signs
+
+    def save(self, key: Key, *, signs: bool) -> None:
+        """Store the key atomically and durably."""
+        temporary = Path(f"{self._path}.new")
+        with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600)) as file:
+            file.write(_LAYOUT.pack(signs, key.key_id, key.secret))
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(self._path)
+        sync_directory(self._path.parent)
+
+    def remove(self) -> None:
+        """Delete the key durably, if there is one."""
+        if self._path.exists():
+            self._path.unlink()
+            sync_directory(self._path.parent)
+
+
+def sync_directory(path: Path) -> None:
+    """Make the renames and deletions in a directory durable. Raises OSError."""
+    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)

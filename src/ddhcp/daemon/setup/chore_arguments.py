@@ -1,0 +1,57 @@
+"""The command lines of ``ddhcp backup``, ``ddhcp rotate-key`` and ``ddhcp container``."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+
+_BACKUP = """\
+Write this server's settings, shared configuration, leases and secrets to one
+file that only its owner can read. The server keeps running. To restore the
+file on a fresh install: ddhcp init --from FILE
+
+examples:
+  ddhcp backup /mnt/usb/ddhcp.backup
+  (umask 077; ssh NODE ddhcp backup - > ddhcp.backup)"""
+_ROTATE = """\
+Replace the swarm key, the join token and the dashboard's token, while all
+servers keep serving and replicating. After an interruption, repeat the step.
+
+steps:
+  ddhcp rotate-key              on one server; prints the next command
+  ddhcp rotate-key TOKEN        on each other server
+  ddhcp rotate-key --finish     on any one; all then refuse the former key"""
+_CONTAINER = """\
+Be the main process of a container: run `ddhcp init` or `ddhcp join` at the
+first start, and then serve in the foreground.
+
+environment:
+  DDHCP_INTERFACE   the interfaces to serve
+  DDHCP_RANGE, DDHCP_ROUTER, DDHCP_DNS
+                    for the first server: as --range, --router and --dns
+  DDHCP_JOIN        for a further server: SERVER TOKEN
+  DDHCP_NOTIFY      the URLs for alerts
+  DDHCP_FLAGS       further flags of init or join, such as --tls"""
+
+
+def add_chores(add_parser: Callable[..., argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:
+    """Add the three commands, and return their parsers."""
+
+    def add(name: str, summary: str, description: str) -> argparse.ArgumentParser:
+        formatter = argparse.RawDescriptionHelpFormatter
+        return add_parser(name, help=summary, description=description, allow_abbrev=False, formatter_class=formatter)
+
+    backup = add("backup", "write a backup of this server", _BACKUP)
+    backup.add_argument("file", metavar="FILE", help="replaced if it is an earlier backup; - for standard output")
+    rotate = add("rotate-key", "replace the key of all servers", _ROTATE)
+    rotate.add_argument("token", metavar="TOKEN", nargs="?", help="the new join token; - asks for it")
+    rotate.add_argument("--token-file", metavar="FILE", help="read the new join token from FILE")
+    rotate.add_argument("--finish", action="store_true", help="make all servers refuse the former key")
+    rotate.add_argument(
+        "--force",
+        action="store_true",
+        help="with --finish: cut off the servers that lack the new key; with TOKEN: let such a server catch up",
+    )
+    for command in (backup, rotate):
+        command.add_argument("--json", action="store_true", help="print the result as JSON")
+    return [backup, rotate, add("container", "set up and serve in a container", _CONTAINER)]

@@ -1,0 +1,190 @@
+"""``ddhcp init --from`` with a backup, or with an exported shared configuration.
+
+A backup is verified and adapted in a temporary directory. The server's own file appears last, so no daemon can start
+with a part of the backup. Both kinds of restore tell the store that leases may run which it lacks.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import ip_network
+from pathlib import Path
+
+from ...console.durations import duration
+from ...console.errors import StartError
+from ...core.state.lease import LEASED
+from ...ctl.formatting import safe
+from ...settings import dhcp, parse, schema
+from ...settings.toml_syntax import decode
+from ...store.backup import mark_restored
+from ...store.location import move_store
+from ..api.health import counted, listed
+from ..links.other_servers import find_dhcp_servers
+from ..process.former_key import sync_directory
+from ..shared_config import document
+from ..shared_config.entries import DENY, RESERVATION
+from ..shared_config.records import EMPTY
+from ..shared_config.storage import ConfigFile
+from . import backup_file, first_policy
+from .dialogue import Dialogue
+from .host import Link, read_link
+from .instance import Instance, provide_unit, write_file
+from .old_files import _is_converted
+from .restored_settings import adapted
+
+_POLICY_FLAGS = ("range", "router", "dns", "lease_time", "ipv6", "domain", "address")
+_SUBNET = f"{dhcp.SUBNET.name} "
+
+
+def find_backup(options: argparse.Namespace) -> Path | None:
+    """Return the backup that ``--from`` names, if it does. Raises :class:`StartError` or OSError."""
+    paths = [Path(each) for each in options.old_files or ()]
+    if not any(each.is_file() and backup_file.is_backup(each) for each in paths):
+        return None
+    if len(paths) > 1:
+        raise StartError("a backup is complete; name no other file with --from")
+    _require_no_policy_flags(options)
+    return paths[0]
+
+
+def find_export(options: argparse.Namespace) -> Export | None:
+    """Return the exported configuration that ``--from`` names, if it does. Raises :class:`StartError` or OSError."""
+    paths = [Path(each) for each in options.old_files or ()]
+    if len(paths) != 1 or not paths[0].is_file() or not _is_converted(paths[0]):
+        return None
+    _require_no_policy_flags(options)
+    return Export(paths[0])
+
+
+def _require_no_policy_flags(options: argparse.Namespace) -> None:
+    for name in _POLICY_FLAGS:
+        if getattr(options, name):
+            flag = f"--{name.replace('_', '-')}"
+            raise StartError(f"{flag} does not go with a restore; change the setting afterwards: ddhcpctl config edit")
+
+
+def _contents(policy: Mapping[str, str]) -> str:
+    kinds = {"subnet": _SUBNET, "reservation": RESERVATION, "denied device": DENY}
+    return ", ".join(counted(sum(key.startswith(prefix) for key in policy), noun) for noun, prefix in kinds.items())
+
+
+class Export:
+    """A file of the dashboard or of ``ddhcpctl config show``. Raises :class:`StartError` unless it is valid."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        parse(path.read_bytes(), str(path))  # explains a wrong encoding
+        self._text = decode(path.read_bytes())
+        found = document.read(self._text, str(path), lambda active: bool(document.read(document.write(active), "")))
+        if found.ignored:
+            raise StartError(
+                f"{path} sets {found.ignored[0]}, so it is no exported configuration. If ddhcp-import wrote it, name "
+                "the old server's configuration or its leases too, so that clients keep addresses"
+            )
+        if not first_policy.names_addresses(found.values):
+            raise StartError(f"{path} has no subnet, so nothing was changed; name a backup or a complete export")
+        self._values = found.values
+
+    def policy_for(self, links: Sequence[Link], dialogue: Dialogue) -> str:
+        """Return the policy as TOML. Raises :class:`StartError` if it is that of another network."""
+        subnets = [ip_network(key.split()[1]) for key in self._values if key.startswith(_SUBNET) and ":" not in key]
+        is_global = dhcp.RANGES.key in self._values or schema.NETWORK_SETTING.key in self._values
+        if not is_global and not any(link.address.ip in subnet for link in links for subnet in subnets):
+            raise StartError(
+                f"{self._path} has no subnet for {links[0].address}, so nothing was changed; give this machine an "
+                "address in one of the file's subnets, and name that interface with -c"
+            )
+        dialogue.say(f"Restoring {_contents(self._values)}. The file has no leases.")
+        return self._text
+
+    def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
+        """Leave the policy for a server that has its own file, and nothing else. Raises :class:`StartError`."""
+        if first_policy.names_addresses(ConfigFile(instance.store).load().values):
+            raise StartError(
+                "this server has a shared configuration; to replace it: ddhcpctl config apply --prune FILE"
+            )
+        write_file(instance.unfinished, self.policy_for(links, dialogue).encode())
+        mark_leases_lost(instance)
+
+
+def mark_leases_lost(instance: Instance) -> None:
+    """Let a missing store count as lost, not as new. The daemon tells so by a configuration file beside it."""
+    if not instance.store.parent.exists():
+        instance.store.parent.mkdir(mode=0o700, parents=True)
+        ConfigFile(instance.store).save(EMPTY)
+
+
+def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
+    """Install a backup and start the server, or change nothing. Raises :class:`StartError` or OSError."""
+    pending = instance.file("restoring")  # the server's own file; if it exists, the store is of an interrupted run
+    if instance.config.exists() or (any(instance.store.parent.glob("*")) and not pending.exists()):
+        raise StartError(
+            "this server has been set up before; to go on with its data, leave out --from. To discard its data, stop "
+            f"the server, and run: rm -rf {instance.file('*')} {instance.store.parent}"
+        )
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        manifest = backup_file.unpack(path, directory)
+        text = adapted((directory / backup_file.SETTINGS).read_bytes(), manifest, options, instance, dialogue)
+        store = directory / backup_file.STORE
+        stored = mark_restored(store)
+        age = duration(max(1, int(time.time()) - manifest.created_at))
+        leases = counted(sum(lease.state == LEASED.value for lease in stored.leases), "lease")
+        contents = _contents(ConfigFile(store).load().values)
+        dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {contents}, {leases}.")
+        link = read_link(parse(text, str(path))[schema.CLIENT_INTERFACES][0])
+        _require_no_other_server(link, dialogue, is_accepted=options.yes)
+        has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
+        with _undone_on_failure(instance, has_unit=has_unit):
+            write_file(pending, text)
+            for suffix in backup_file.SECRETS:
+                if (secret := directory / f"secret.{suffix}").exists():
+                    write_file(instance.file(suffix), secret.read_bytes())
+            shutil.rmtree(instance.store.parent, ignore_errors=True)
+            move_store(store, instance.store)
+            pending.replace(instance.config)
+            sync_directory(instance.config.parent)
+            instance.start(has_unit=has_unit)
+    dialogue.warn("the backup lacks later leases, so new devices must wait; `ddhcpctl status` says for how long.")
+    if partners := [safe(x.name) for x in stored.peers if x.partner_address and x.retired_at is None]:
+        dialogue.warn(
+            f"this server expects {listed(partners)}. For each that is lost too, run `ddhcpctl retire NAME` here, and "
+            "then join a new server."
+        )
+
+
+def _require_no_other_server(link: Link, dialogue: Dialogue, *, is_accepted: bool) -> None:
+    """That server may be the original, a stand-in, or a partner whose key was rotated since."""
+    dialogue.say(f"Looking for other DHCP servers on {link.interface.name} ...")
+    if not (servers := find_dhcp_servers([link.interface]).get(link.interface.name)):
+        return
+    problem = (
+        f"another DHCP server answers: {', '.join(map(str, servers))}. If it is ddhcp, it has newer data, so use "
+        "`ddhcp join`. Otherwise switch it off"
+    )
+    if not is_accepted and not dialogue.is_interactive:
+        raise StartError(f"{problem}, or add --yes. Nothing was changed")
+    dialogue.warn(f"{problem}.")
+    dialogue.confirm("Restore anyway?")
+
+
+@contextlib.contextmanager
+def _undone_on_failure(instance: Instance, *, has_unit: bool) -> Iterator[None]:
+    files = [instance.file(suffix) for suffix in ("toml", "restoring", *backup_file.SECRETS)]
+    before = {path: path.read_bytes() for path in files if path.exists()}
+    try:
+        yield
+    except BaseException:
+        instance.stop(instance.store, has_unit=has_unit)
+        shutil.rmtree(instance.store.parent, ignore_errors=True)
+        for path in files:
+            if path in before:
+                write_file(path, before[path])
+            else:
+                path.unlink(missing_ok=True)
+        raise

@@ -1,0 +1,97 @@
+"""Adapt a backup's settings to the machine that restores them, whose interfaces and addresses may differ."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections.abc import Mapping, Sequence
+
+from ...console.errors import StartError
+from ...settings import Settings, names, parse, schema
+from ...settings.line_numbers import line_of
+from ...settings.toml_syntax import decode
+from ...settings.value_types import toml
+from ..core_config import hook_command
+from ..links.interfaces import get_interface
+from . import local_file, switches
+from .backup_file import SECRETS, Manifest
+from .dialogue import Dialogue
+from .host import Link, candidate_interfaces, read_link
+from .instance import Instance
+
+_SOURCE = "the backup's settings"
+
+
+def adapted(
+    content: bytes, manifest: Manifest, options: argparse.Namespace, instance: Instance, dialogue: Dialogue
+) -> bytes:
+    """Return the server's own file for this machine. Raises :class:`StartError` if that is in another network."""
+    settings = parse(content, _SOURCE)
+    links = _successors(manifest, options.client_interface or ())
+    first = settings[schema.CLIENT_INTERFACES][0]
+    if first in manifest.addresses and first not in links:
+        raise StartError(
+            f"this backup is of a server at {manifest.addresses[first]}, so nothing was changed; give this machine an "
+            "address in that network"
+        )
+    text = _without_missing_hook(decode(content), settings, dialogue)
+    # An interface is a whole string, or the zone of a listen address.
+    text = re.sub(
+        r"""(?<=["'%])[^"'%:\s]+(?=["':])""", lambda x: links[x[0]].interface.name if x[0] in links else x[0], text
+    )
+    if options.server_interface:
+        line = f"{schema.SERVER_INTERFACE.key} = {toml(options.server_interface)}"
+        text = re.sub(rf"(?m)^\s*{schema.SERVER_INTERFACE.key}\s*=.*", lambda _: line, text)
+    settings = parse(text.encode(), _SOURCE)
+    if get_interface(name := settings[schema.SERVER_INTERFACE]) is None:
+        raise StartError(f"the servers were connected by {name}, which this machine lacks; name an interface with -i")
+    moves = {str(manifest.addresses[name].ip): str(link.address.ip) for name, link in links.items()}
+    values = _paths(settings, instance, dialogue) | _listen_addresses(settings, moves)
+    if settings[schema.HTTP_LISTEN] is not None and (listen := switches.dashboard_address(options)):
+        values[schema.HTTP_LISTEN.key] = listen
+    return local_file.with_values(text, values, _SOURCE).encode()
+
+
+def _successors(manifest: Manifest, preferred: Sequence[str]) -> dict[str, Link]:
+    """Find for each former interface the one that is now in its network."""
+    links = [read_link(each.name) for each in candidate_interfaces()]
+    found = {}
+    for name, address in manifest.addresses.items():
+        alike = {link.interface.name: link for link in links if link.network == address.network}
+        if alike:
+            found[name] = next(alike[each] for each in (*preferred, name, *alike) if each in alike)
+    return found
+
+
+def _without_missing_hook(text: str, settings: Settings, dialogue: Dialogue) -> str:
+    """A lost script must not keep the network without DHCP."""
+    try:
+        hook_command(settings)
+    except StartError:
+        dialogue.warn("the program of hook.command is missing, so that line of the settings is now a comment.")
+        at = line_of(settings.lines, schema.HOOK.place)
+        return "\n".join(f"# {line}" if number == at else line for number, line in enumerate(text.split("\n"), 1))
+    return text
+
+
+def _paths(settings: Settings, instance: Instance, dialogue: Dialogue) -> dict[str, object]:
+    own = {schema.STORE_PATH.key: instance.store, schema.CONTROL_SOCKET.key: instance.daemon.path}
+    values: dict[str, object] = {key: str(path) for key, path in own.items() if settings.given.get(key) != str(path)}
+    for suffix, setting in SECRETS.items():
+        if settings[setting] not in (None, path := str(instance.file(suffix))):
+            dialogue.say(f"{setting.key} now names {path}.")
+            values[setting.key] = path
+    return values
+
+
+def _listen_addresses(settings: Settings, moves: Mapping[str, str]) -> dict[str, object]:
+    def moved(listen: str) -> str:
+        host, colon, port = listen.partition(":")
+        return moves.get(host, host) + colon + port
+
+    values: dict[str, object] = {}
+    if (listen := settings[schema.HTTP_LISTEN]) is not None and moved(listen) != listen:
+        values[schema.HTTP_LISTEN.key] = moved(listen)
+    if any(moved(each) != each for each in settings[names.LISTEN]):
+        values[names.LISTEN.key] = [moved(each) for each in settings[names.LISTEN]]
+    return values

@@ -1,0 +1,172 @@
+"""``ddhcp rotate-key``: replaces the key file and the derived token. ``cluster/key_rotation.py`` has the protocol."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import time
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...control_protocol import commands
+from ...control_protocol.replies import KeyRotated
+from ...ctl import join_token
+from ...ctl.formatting import safe
+from ...ctl.key_commands import new_secret
+from ...settings import schema
+from ...settings.toml_syntax import decode
+from ...swarm import Key
+from ..api.health import counted, listed
+from ..http.tokens import read_tokens
+from ..process.former_key import FormerKey, sync_directory
+from ..process.swarm_keys import key_files, signing_secret
+from .dialogue import Dialogue
+from .instance import Instance
+
+IN_FLIGHT_S = 1.0  # for messages that were signed with the former key to arrive
+_OBSTACLES = {
+    "other-key": "{} must get this server's key; run there what `ddhcp rotate-key` printed",
+    "silent": "{} did not answer; start, upgrade or retire each, or cut them off with --force",
+    "failed": "{} cannot write beside the lease store; check the disk there",
+}
+
+
+class Rotation:
+    """One run of the command. Raises :class:`StartError`, ``CtlError`` or OSError."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._options = options
+        self._instance = instance = Instance(options.instance)
+        self._dialogue = Dialogue(is_interactive=False)
+        settings = instance.settings()
+        if (key_path := settings[schema.KEY_FILE]) is None:
+            raise StartError(f"{instance.config} names no swarm.key-file, so there is no key to rotate")
+        *others, key_file = key_files(Path(key_path))
+        if others:
+            raise StartError(f"{key_path} holds several keys; on every server, remove all but the last, and reload")
+        self._key_file = key_file.resolve()
+        self._staged = self._key_file.with_name(f".{self._key_file.name}.next")
+        named = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
+        self._token_files = [Path(each).resolve() for each in named if each]
+        self._command = "ddhcp rotate-key" + ("" if instance.name == "lan" else f" --instance {instance.name}")
+
+    def run(self) -> int:
+        """Take the step that the arguments ask for, and print what remains to be done."""
+        options = self._options
+        given = join_token.read(options.token, options.token_file) if options.token or options.token_file else None
+        if options.finish and given is not None:
+            raise StartError("--finish takes no token; first give the token to every server")
+        if options.finish:
+            self._finish()
+        elif options.force:
+            self._catch_up(given)
+        else:
+            self._begin(given)
+        self._report(is_finished=options.finish or options.force, is_first=given is None)
+        return 0
+
+    def _ask(self, step: str) -> KeyRotated:
+        return self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
+
+    def _reload(self) -> None:
+        self._instance.daemon.ask(commands.RELOAD)
+
+    def _begin(self, given: bytes | None) -> None:
+        self._reload()  # an interrupted run may have replaced the key file
+        if given == signing_secret(self._key_file):
+            return
+        is_repeated = self._ask("begin")["unfinished"]
+        if given is not None or not is_repeated:
+            self._install(given or new_secret())
+            self._reload()
+
+    def _catch_up(self, given: bytes | None) -> None:
+        if given is None:
+            raise StartError("--force needs --finish, or the join token that `ddhcp init` prints on another server")
+        self._install(given)
+        if self._instance.status() is None:
+            FormerKey(self._instance.store).remove()
+        else:
+            self._reload()
+            self._ask("discard")
+
+    def _install(self, secret: bytes) -> None:
+        """Replace the tokens and then the key, so that a server with the new key never accepts the old token."""
+        if self._staged.exists():  # an interrupted run may have written this key's token
+            self._replace_token(signing_secret(self._staged), signing_secret(self._key_file))
+        _write_like(self._key_file, self._staged, secret + b"\n")
+        self._replace_token(signing_secret(self._key_file), secret)
+        self._staged.replace(self._key_file)
+        sync_directory(self._key_file.parent)
+
+    def _replace_token(self, old_secret: bytes, secret: bytes) -> None:
+        old = join_token.dashboard_token(old_secret)
+        for path in self._token_files:
+            if old in read_tokens(str(path)):  # raises if the daemon would ignore the file, and keep the old token
+                text = decode(path.read_bytes()).replace(old, join_token.dashboard_token(secret))
+                _write_like(path, path, text.encode())
+
+    def _finish(self) -> None:
+        self._reload()
+        self._take("check")
+        self._take("sign")
+        time.sleep(IN_FLIGHT_S)
+        if cut_off := self._take("revoke"):
+            self._dialogue.warn(
+                f"not confirmed by {safe(listed(cut_off))}. Before such a server serves again, run there: "
+                f"{self._command} --force TOKEN"
+            )
+
+    def _take(self, step: str) -> list[str]:
+        """Have all servers take a step. Returns those that ``--force`` has left out."""
+        peers = self._ask(step)["peers"]
+        for state, advice in _OBSTACLES.items():
+            names = [peer["name"] for peer in peers if peer["state"] == state]
+            if names and not self._options.force:
+                raise StartError(f"the rotation is not finished: {advice.format(safe(listed(names)))}")
+        return [peer["name"] for peer in peers if peer["state"] != "done"]
+
+    def _report(self, *, is_finished: bool, is_first: bool) -> None:
+        secret = signing_secret(self._key_file)
+        key_id = Key.derive(secret).key_id.hex()
+        derived = join_token.dashboard_token(secret)
+        tokens = {token for path in self._token_files for token in read_tokens(str(path))}
+        if others := len(tokens - {derived}):
+            files = " and ".join(map(str, self._token_files))
+            self._dialogue.warn(f"kept {counted(others, 'token')} that the key does not determine; see {files}.")
+        if self._options.json:
+            result = {
+                "id": key_id,
+                "finished": is_finished,
+                "join_token": join_token.encode(secret),
+                "dashboard_token": derived if derived in tokens else None,
+                "warnings": self._dialogue.warnings,
+            }
+            print(json.dumps(result, indent=2))
+            return
+        print(f"Only key {key_id} is accepted now." if is_finished else f"This server has the new key {key_id}.")
+        if derived in tokens:
+            print(f"The dashboard's token is {derived}")
+        if is_finished:
+            print("Earlier backups have the former key, so make a new one: ddhcp backup FILE")
+            return
+        if is_first:
+            print("\nRun this on each other server. It contains the key, so keep it secret:")
+            print(f"\n  {self._command} {join_token.encode(secret)}")
+        print(f"\nWhen every server has the key, run this on one of them:\n\n  {self._command} --finish")
+
+
+def _write_like(model: Path, path: Path, content: bytes) -> None:
+    """Replace a file atomically and durably, with the owner and mode of ``model``, which the daemon can read."""
+    status = model.stat()
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.unlink(missing_ok=True)
+    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        os.fchown(file.fileno(), status.st_uid, status.st_gid)
+        os.fchmod(file.fileno(), status.st_mode)
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+    sync_directory(path.parent)

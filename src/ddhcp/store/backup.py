@@ -1,0 +1,58 @@
+"""Copy a lease store that is in use, and tell a restored copy that it lacks what happened since."""
+
+from __future__ import annotations
+
+import contextlib
+import sqlite3
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from ..console.errors import StartError
+from ..core.authority.standing import GRACE_S
+from ..core.effects import SaveLease, SaveNode, SaveReplicaSet, StoreEffect
+from ..core.events import Start
+from ..core.state.lease import LEASED, SELF
+from ..system.clock import boot_time
+from .database import SqliteStore
+
+
+def copy_database(source: Path, target: Path) -> None:
+    """Copy a database as of one commit, without blocking its writer. Raises :class:`StartError`."""
+    try:
+        with (
+            contextlib.closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", uri=True)) as original,
+            contextlib.closing(sqlite3.connect(target)) as copy,
+        ):
+            original.backup(copy)
+            if copy.execute("pragma quick_check(1)").fetchone() != ("ok",):
+                raise sqlite3.DatabaseError("the integrity check failed")
+    except sqlite3.Error as error:
+        raise StartError(f"cannot copy {source} to {target.parent}: {error}; check both disks") from None
+
+
+def mark_restored(path: Path) -> Start:
+    """Apply :func:`rollback_rows` to a store, and return its former contents. Raises :class:`StartError`."""
+    with contextlib.closing(SqliteStore(path)) as store:
+        stored = store.load().start_event()
+        try:
+            store.commit(rollback_rows(stored, boot_time()))
+        except sqlite3.Error as error:
+            raise StartError(f"cannot write {path}: {error}; check the disk") from None
+    return stored
+
+
+def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
+    """Yield the rows of a node that has lost records until ``now``. No partner may be left that could tell it so."""
+    if stored.node is not None:
+        yield SaveNode(replace(stored.node, alive_at=None, forgotten_until=now + GRACE_S))  # the start prolongs it
+    if stored.node is not None and stored.node.has_partner:
+        # The node stays an active member: a joining one would not believe the clients that have come since.
+        for each in stored.replica_sets:
+            members = (replace(x, lost_at=now, is_cleared=False) if x.node == SELF else x for x in each.members)
+            yield SaveReplicaSet(replace(each, members=tuple(members)))
+        return
+    # A node without a partner frees an expired lease at once, although the client may have renewed it since.
+    for lease in stored.leases:
+        if lease.state == LEASED.value:
+            yield SaveLease(replace(lease, expires_at=max(lease.expires_at, now + (lease.term_s or lease.granted_s))))
